@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use super::data_dirs::is_voter_of;
-use super::text::{Explanation, dead_flags, list};
+use super::text::{Explanation, dead_args, list};
 use super::{Assessment, OtherLoss};
-use crate::base::quote::quote;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::model::quorum_size;
 use crate::op::data_dir::{DataDirState, Proof, Relation};
@@ -25,7 +25,13 @@ pub struct Rival {
 pub struct HistoryOption {
     pub label: String,
     /// The command that keeps this history.
-    pub command: String,
+    pub command: Command,
+}
+
+impl HistoryOption {
+    pub(super) fn into_hint(self) -> Hint {
+        Hint::when(format!("to keep the data of {}", self.label), self.command)
+    }
 }
 
 impl Rival {
@@ -39,11 +45,8 @@ impl Rival {
     }
 
     pub fn option(&self, dead: &[String]) -> HistoryOption {
-        let host = self.hosts.first().map_or_default(|host| quote(host));
-        HistoryOption {
-            label: self.label(),
-            command: format!("etcdops recover --from-copy {host}{}", dead_flags(dead)),
-        }
+        let command = etcdops("recover").arg("--from-copy").args(self.hosts.first()).args(dead_args(dead));
+        HistoryOption { label: self.label(), command }
     }
 
     pub(super) fn loss(self) -> OtherLoss {
@@ -66,11 +69,9 @@ enum Replacement {
 
 /// Asks the operator to choose between histories.
 pub fn choose_history(options: impl IntoIterator<Item = HistoryOption>) -> Explanation {
-    let lines =
-        options.into_iter().map(|HistoryOption { label, command }| format!("to keep the data of {label}: {command}"));
     Explanation::new(
         "the data has several histories, and no recorded recovery shows which one counts",
-        lines.collect::<Vec<_>>().join("\n"),
+        options.into_iter().map(HistoryOption::into_hint).collect::<Hint>(),
     )
 }
 

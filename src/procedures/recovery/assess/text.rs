@@ -6,8 +6,9 @@ use super::data_dirs::{ClusterDataDirs, Unfit, Unread};
 use super::rivals::{HistoryOption, Rival, choose_history};
 use super::start::{Shortfall, StartObstacle};
 use super::start_risk::StartHazard;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
-use crate::base::quote::{join, quote};
+use crate::base::quote::join;
 use crate::cluster::model;
 
 /// The advice for a unit with another name than in the inventory.
@@ -16,12 +17,18 @@ pub const UNIT_HINT: &str = "unmask the etcd unit, or set its name in the invent
 /// The advice for a host without etcd.
 pub const GONE_HINT: &str = "if etcd was uninstalled there, set its `data_dir:` and move the contents away";
 
-/// The advice if the menu knows more.
-pub const MENU_HINT: &str = "list the recovery options: etcdops recover";
-
-/// The error and the advice if the data has changed since the confirmation.
+/// The error if the data has changed since the confirmation.
 pub const EXCEEDED: &str = "the recovery would lose more than was confirmed";
-pub const PLAN_AGAIN: &str = "plan again from the present state: etcdops recover";
+
+/// The advice if the menu knows more.
+pub fn menu_hint() -> Hint {
+    Hint::when("list the recovery options", etcdops("recover"))
+}
+
+/// The advice if the data has changed since the confirmation.
+pub fn plan_again_hint() -> Hint {
+    Hint::when("plan again from the present state", etcdops("recover"))
+}
 
 /// The description of an obstacle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,11 +36,11 @@ pub struct Explanation {
     /// What was found.
     pub saw: String,
     /// What to do about it.
-    pub hint: String,
+    pub hint: Hint,
 }
 
 impl Explanation {
-    pub fn new(saw: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub fn new(saw: impl Into<String>, hint: impl Into<Hint>) -> Self {
         Self { saw: saw.into(), hint: hint.into() }
     }
 }
@@ -54,11 +61,13 @@ pub fn list(hosts: &[impl AsRef<str>]) -> String {
 impl StartObstacle {
     /// What was found, and what to do instead of a start.
     pub fn explain(&self) -> Explanation {
-        let advice = |unread: &[Unread]| how_to_read(unread, "etcdops recover --start ");
+        let advice = |unread: &[Unread]| how_to_read(unread, Some(etcdops("recover").arg("--start")));
         match self {
             Self::SeveralClusters(clusters) => Explanation::new(
                 several_clusters(clusters),
-                "start the hosts of one cluster: etcdops run recover-start --set hosts=HOST,…",
+                Hint::text("start the hosts of one cluster: ")
+                    + etcdops("run").args(["recover-start", "--set"]).placeholder("hosts=HOST")
+                    + ",…",
             ),
             Self::SeveralHistories(all) => choose_history(all.iter().map(|rival| rival.option(&[]))),
             Self::PeerUrlsGone(urls) => peer_urls_gone(urls),
@@ -67,14 +76,14 @@ impl StartObstacle {
                     "{} lack entries that were committed (they were wiped or rolled back) and could elect a stale leader",
                     hosts.join(" and ")
                 ),
-                MENU_HINT,
+                menu_hint(),
             ),
             Self::RolledBack { seen: observed, reached, voters } => Explanation::new(
                 format!(
                     "the data on disk is at revision {reached}, but the cluster was last seen at revision {observed}, so it may have been wiped \
                      or rolled back"
                 ),
-                format!("{MENU_HINT}\n{}", start_as_it_is(voters)),
+                menu_hint().otherwise(start_as_it_is(voters)),
             ),
             Self::RevisionsUnread { seen: observed, reached, unread } => Explanation::new(
                 format!(
@@ -102,7 +111,7 @@ impl StartHazard {
         match self {
             // Their own advice is to repeat a command of `recover`, or to start the members anyway.
             Self::Election(obstacle @ (StartObstacle::RolledBack { .. } | StartObstacle::RevisionsUnread { .. })) => {
-                Explanation::new(obstacle.explain().saw, MENU_HINT)
+                Explanation::new(obstacle.explain().saw, menu_hint())
             }
             Self::Election(obstacle) => obstacle.explain(),
             Self::Overwritten { started, serving } => explain_overwrite(started, serving),
@@ -121,10 +130,7 @@ fn explain_other_clusters(running: &[String], others: &[Rival]) -> Explanation {
     );
 
     let mut options: Vec<HistoryOption> = others.iter().map(|rival| rival.option(&[])).collect();
-    options.push(HistoryOption {
-        label: list(running),
-        command: format!("etcdops start {} --accept data_loss", join(running)),
-    });
+    options.push(HistoryOption { label: list(running), command: start_with_data_loss(running) });
     Explanation { saw, ..choose_history(options) }
 }
 
@@ -136,19 +142,12 @@ fn explain_overwrite(started: &[Rival], serving: &[String]) -> Explanation {
         and_list(&labels)
     );
 
-    let mut options = Vec::new();
-    for rival in started {
-        let HistoryOption { label, command } = rival.option(&[]);
-        options.push(format!("to keep the data of {label}: {command}"));
-    }
+    let mut hint: Hint = started.iter().map(|rival| rival.option(&[]).into_hint()).collect();
     for host in started.iter().flat_map(|rival| &rival.hosts) {
-        options.push(format!(
-            "to keep the data of {}, and save that of {host}: etcdops replace-member {}",
-            list(serving),
-            quote(host)
-        ));
+        let goal = format!("to keep the data of {}, and save that of {host}", list(serving));
+        hint = hint.line(Hint::when(goal, etcdops("replace-member").arg(host)));
     }
-    Explanation::new(saw, options.join("\n"))
+    Explanation::new(saw, hint)
 }
 
 fn explain_shortfall(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
@@ -162,8 +161,8 @@ fn explain_shortfall(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &
     found.extend(unread.iter().map(|Unread { host, error }| format!("{host} cannot be read: {}", error.message)));
 
     let hint = match shortfall {
-        Shortfall::NoData { blank } if !blank.is_empty() => format!("{MENU_HINT}\n{}", start_as_it_is(blank)),
-        _ => MENU_HINT.to_owned(),
+        Shortfall::NoData { blank } if !blank.is_empty() => menu_hint().otherwise(start_as_it_is(blank)),
+        _ => menu_hint(),
     };
     Explanation::new(found.join("; "), hint)
 }
@@ -197,7 +196,7 @@ pub fn several_clusters(clusters: &[ClusterDataDirs]) -> String {
 pub fn peer_urls_gone(urls: &[String]) -> Explanation {
     Explanation::new(
         format!("the members try to reach each other at {}, which no host has any more", urls.join(", ")),
-        "keep all data and use the new addresses: etcdops recover --from-copy",
+        Hint::when("keep all data and use the new addresses", etcdops("recover").arg("--from-copy")),
     )
 }
 
@@ -208,27 +207,36 @@ pub fn unit_missing(hosts: &[String]) -> Explanation {
             "the etcd unit that the inventory names does not exist on {}, whose data may restore quorum without loss",
             hosts.join(" and ")
         ),
-        format!("{UNIT_HINT}; {GONE_HINT}"),
+        Hint::repair(format!("{UNIT_HINT}; {GONE_HINT}")),
     )
 }
 
 /// The advice to start etcd on these hosts, whatever its data lacks.
-pub fn start_as_it_is(hosts: &[String]) -> String {
-    format!("to start it as it is: etcdops start {} --accept data_loss", join(hosts))
+pub fn start_as_it_is(hosts: &[String]) -> Hint {
+    Hint::when("to start it as it is", start_with_data_loss(hosts))
+}
+
+fn start_with_data_loss(hosts: &[String]) -> Command {
+    etcdops("start").args(hosts).args(["--accept", "data_loss"])
 }
 
 /// The advice for hosts whose data directories were not read. Only silent hosts may be permanently lost. `command`: the
-/// command that takes `--dead`.
-pub fn how_to_read(unread: &[Unread], command: &str) -> String {
+/// command that takes `--dead`. Without it, only the flags are named.
+pub fn how_to_read(unread: &[Unread], command: Option<Command>) -> Hint {
     let (silent, responding): (Vec<&Unread>, Vec<&Unread>) = unread.iter().partition(|unread| unread.is_silent());
 
-    let mut hints: Vec<String> =
+    let mut advice: Vec<String> =
         responding.iter().map(|Unread { host, error }| format!("{host}: {}", error.message)).collect();
-    if !silent.is_empty() {
-        let dead: Vec<String> = silent.iter().map(|unread| format!("--dead {}", quote(&unread.host))).collect();
-        hints.push(format!("make the host reachable or, if it is gone for good: {command}{}", dead.join(" ")));
+    if silent.is_empty() {
+        return Hint::text(advice.join("; "));
     }
-    hints.join("; ")
+
+    advice.push("make the host reachable or, if it is gone for good".to_owned());
+    let dead: Vec<String> = silent.iter().map(|unread| unread.host.clone()).collect();
+    match command {
+        Some(command) => Hint::when(advice.join("; "), command.args(dead_args(&dead))),
+        None => Hint::when(advice.join("; "), join(dead_args(&dead))),
+    }
 }
 
 /// The names of these hosts.
@@ -236,12 +244,12 @@ pub fn hosts_of(unread: &[Unread]) -> Vec<&str> {
     unread.iter().map(|unread| unread.host.as_str()).collect()
 }
 
-/// ` --dead etcd-1 --dead etcd-2`.
-pub fn dead_flags(hosts: &[String]) -> String {
-    hosts.iter().map(|host| format!(" --dead {}", quote(host))).collect()
+/// The arguments `--dead etcd-1 --dead etcd-2`.
+pub fn dead_args(hosts: &[String]) -> impl Iterator<Item = &str> {
+    hosts.iter().flat_map(|host| ["--dead", host.as_str()])
 }
 
-/// ` --without etcd-1 --without etcd-2`.
-pub fn without_flags(hosts: &[String]) -> String {
-    hosts.iter().map(|host| format!(" --without {}", quote(host))).collect()
+/// The arguments `--without etcd-1 --without etcd-2`.
+pub fn without_args(hosts: &[String]) -> impl Iterator<Item = &str> {
+    hosts.iter().flat_map(|host| ["--without", host.as_str()])
 }

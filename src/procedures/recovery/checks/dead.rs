@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
@@ -55,7 +56,7 @@ impl Condition for Dead {
     ) -> Verdict {
         let alive = self.describe_responding_hosts(context, observations);
         if !alive.is_empty() {
-            return refuse(alive.join("; "), LEAVE_OUT.to_owned());
+            return refuse(alive.join("; "), Hint::text(LEAVE_OUT).line(abandon_host_hint()));
         }
 
         let names: Vec<&str> = self.hosts.iter().map(String::as_str).collect();
@@ -67,8 +68,12 @@ impl Condition for Dead {
 }
 
 /// The advice if a host declared dead is alive.
-pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced\n\
-     to abandon a host that responds: etcdops recover --without HOST";
+pub(super) const LEAVE_OUT: &str =
+    "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced";
+
+pub(super) fn abandon_host_hint() -> Hint {
+    Hint::when("to abandon a host that responds", etcdops("recover").arg("--without").placeholder("HOST"))
+}
 
 /// A URL at which a host's etcd would respond.
 struct Endpoint {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::old_data::{HostPaths, query_old_data};
+use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::base::size;
 use crate::cluster::host::Host;
@@ -320,14 +321,14 @@ impl DiskSpace {
     }
 
     /// No shortage on a host means that this machine lacks the space.
-    fn suggest_freeing_space(&self, shortages: &[Shortage]) -> String {
+    fn suggest_freeing_space(&self, shortages: &[Shortage]) -> Hint {
         let mut hosts: Vec<&str> = shortages.iter().map(|shortage| shortage.host.as_str()).collect();
         hosts.dedup();
         let place = if hosts.is_empty() { "this machine".to_owned() } else { and_list(&hosts) };
 
-        let repair = format!("free disk space on {place}, then try again");
+        let repair = Hint::repair(format!("free disk space on {place}, then try again"));
         match &self.hint {
-            Some(other) => format!("{repair}; {other}"),
+            Some(other) => repair + "; " + Hint::from_runbook(other),
             None => repair,
         }
     }
@@ -338,7 +339,7 @@ impl DiskSpace {
         context: &StepContext<'_>,
         observations: &Observations,
         mut shortages: Vec<Shortage>,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         if shortages.is_empty() {
             return None;
         }
@@ -349,9 +350,9 @@ impl DiskSpace {
             let after_move = moving.measure(context, observations).ok().filter(|after| after.store_shortage.is_none());
             if let Some(after_move) = after_move {
                 if after_move.shortages.is_empty() {
-                    return Some(format!(
-                        "to move the old data to the backup store first: {command} --old-data-to {TO_BACKUPS}"
-                    ));
+                    // The runbook supplies the command as text.
+                    let command = Hint::from_runbook(&format!("{command} --old-data-to {TO_BACKUPS}"));
+                    return Some(Hint::when("to move the old data to the backup store first", command));
                 }
                 shortages = after_move.shortages;
             }
@@ -361,7 +362,7 @@ impl DiskSpace {
             return None;
         }
         let clean = move_command(shortages.iter().map(|shortage| shortage.host.as_str()));
-        Some(format!("to move the old data of earlier runs to the backup store: {clean}"))
+        Some(Hint::when("to move the old data of earlier runs to the backup store", clean))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -82,7 +83,10 @@ impl Condition for Fenced {
         }
 
         if !not_fenced.is_empty() {
-            return refuse(not_fenced.join("; "), "stop it by hand, or declare its host lost: --dead HOST");
+            return refuse(
+                not_fenced.join("; "),
+                Hint::repair("stop it by hand, or declare its host lost: --dead HOST"),
+            );
         }
         if !errors.is_empty() {
             return Err(Unmet::Unknown(errors.join("; ")));

@@ -5,19 +5,20 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::cluster::member::Member;
 use crate::cluster::model;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::op::Observations;
 use crate::op::data_dir::DataDirState;
-use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
+use crate::procedures::recovery::assess::text::{self, Explanation, menu_hint};
 use crate::procedures::recovery::assess::{
     Absent, Assessment, DataDirs, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
 };
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-use super::dead::{Dead, LEAVE_OUT, describe_unfenced};
+use super::dead::{Dead, LEAVE_OUT, abandon_host_hint, describe_unfenced};
 
 /// The survivor has the newest data, no quorum can form without it, and the hosts declared dead do not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -98,10 +99,13 @@ impl Newest {
         let Explanation { saw, hint } = match obstacle {
             SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
             SurvivorObstacle::NotRead(None) => return Err(format!("the data on {} was not read", self.is).into()),
-            SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), MENU_HINT),
+            SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), menu_hint()),
             SurvivorObstacle::SeveralClusters(clusters) => Explanation::new(
                 text::several_clusters(&clusters),
-                "name a host of the cluster that you want back: etcdops recover --force-new-cluster HOST",
+                Hint::when(
+                    "name a host of the cluster that you want back",
+                    etcdops("recover").arg("--force-new-cluster").placeholder("HOST"),
+                ),
             ),
             SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
             SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
@@ -110,7 +114,7 @@ impl Newest {
                     hosts.join(", "),
                     hosts.len()
                 ),
-                format!("etcdops recover --start{}", text::dead_flags(&self.dead)),
+                etcdops("recover").arg("--start").args(text::dead_args(&self.dead)),
             ),
             SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(&hosts),
             SurvivorObstacle::NewerDataDir(host) => Explanation::new(
@@ -120,12 +124,12 @@ impl Newest {
                     self.is,
                     describe_wal_end(&data_dirs, &self.is)
                 ),
-                format!("etcdops recover --force-new-cluster {host}"),
+                etcdops("recover").arg("--force-new-cluster").arg(host),
             ),
             SurvivorObstacle::VotersUnread { voters, unread } => explain_unread_voters(&voters, &unread),
             SurvivorObstacle::VotersUnknown(unread) => Explanation::new(
                 format!("{} does not list the voters, and {} cannot be read: {}", self.is, unread.host, unread.error),
-                text::how_to_read(&[unread], ""),
+                text::how_to_read(&[unread], None),
             ),
         };
         refuse(saw, hint)
@@ -189,7 +193,11 @@ fn refuse_if_leader_known(observed: &Observed, observations: &Observations) -> O
 
     Some(refuse(
         format!("{member} knows a leader: the cluster is not lost"),
-        "etcdops health, then etcdops start HOST for what is stopped, or etcdops replace-member",
+        etcdops("health")
+            + ", then "
+            + etcdops("start").placeholder("HOST")
+            + " for what is stopped, or "
+            + etcdops("replace-member"),
     ))
 }
 
@@ -200,7 +208,8 @@ fn refuse_remembered_leader(member: &str, election_timeout: Option<&str>) -> Ver
     let seconds = timeout.div_ceil(500).saturating_add(1);
     refuse(
         format!("{member} still knows a leader, although no quorum is confirmed"),
-        format!("if quorum was lost just now, wait {seconds}s and run the command again\notherwise: etcdops health"),
+        Hint::when(format!("if quorum was lost just now, wait {seconds}s and run"), same_command())
+            .line(Hint::when("otherwise", etcdops("health"))),
     )
 }
 
@@ -212,22 +221,22 @@ fn describe_wal_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
 /// The refusal because of voters whose data directories were not read. `unread`: their hosts.
 fn explain_unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
     let homeless: Vec<&str> = voters.iter().filter(|voter| voter.host.is_none()).map(Absent::word).collect();
-    let mut advice = Vec::new();
+    let mut advice = Hint::default();
     if !homeless.is_empty() {
-        advice.push(format!("add the host of {} under `hosts:` of the inventory", homeless.join(", ")));
+        advice = Hint::repair(format!("add the host of {} under `hosts:` of the inventory", homeless.join(", ")));
     }
     if !unread.is_empty() {
-        advice.push(text::how_to_read(unread, ""));
+        advice = advice.line(text::how_to_read(unread, None));
     }
     if advice.is_empty() {
-        advice.push(MENU_HINT.to_owned());
+        advice = menu_hint();
     }
 
     let names: Vec<&str> = voters.iter().map(Absent::word).collect();
     let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();
     Explanation::new(
         format!("the data on {} cannot be read and may be newer{causes}", names.join(", ")),
-        advice.join("; "),
+        advice.on_one_line(),
     )
 }
 
@@ -267,9 +276,13 @@ impl Condition for Newest {
 
         if let Err(Unmet::Failed { detail, .. }) = dead_verdict {
             // A run cannot change the list of dead hosts with which it began.
-            let first =
-                if self.forced { format!("etcdops runs abandon {}, then ", context.run) } else { String::new() };
-            return refuse(detail, format!("{first}{LEAVE_OUT}"));
+            let hint = if self.forced {
+                let start_over = etcdops("runs abandon").arg(context.run) + ", then " + LEAVE_OUT;
+                start_over.otherwise(abandon_host_hint())
+            } else {
+                Hint::text(LEAVE_OUT).line(abandon_host_hint())
+            };
+            return refuse(detail, hint);
         }
 
         self.compare_data_dirs(context, &assessment)

@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
-use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::host::service::{Repair, RepairAdvice};
 use crate::host::settings::next_start::{KnownCluster, OldBinary, StartEnvironment};
 use crate::op::Observations;
+use crate::procedures::recovery::assess::text::menu_hint;
 use crate::procedures::recovery::assess::{Assessment, History, OldData};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -61,7 +62,7 @@ impl Condition for OldDataDirsUsable {
         {
             return refuse(
                 format!("`{text}` is not the ID of a cluster"),
-                "list the old data and its cluster IDs: etcdops recover",
+                Hint::when("list the old data and its cluster IDs", etcdops("recover")),
             );
         }
 
@@ -69,8 +70,10 @@ impl Condition for OldDataDirsUsable {
         if candidates.is_empty() {
             return refuse(
                 "there are not enough of them, or the data in use is intact",
-                "list the recovery options: etcdops recover\nto replace intact data with older data, copy an old data directory to this \
-                 machine and run: etcdops backups add DIRECTORY",
+                menu_hint().otherwise(Hint::when(
+                    "to replace intact data with older data, copy an old data directory to this machine and run",
+                    etcdops("backups add").placeholder("DIRECTORY"),
+                )),
             );
         }
 
@@ -110,16 +113,13 @@ fn refuse_old_binaries(found: &OldData<'_>, observations: &Observations) -> Opti
     }
 
     let advice = RepairAdvice::group(&repairs).into_iter().next()?;
-    Some(refuse(
-        format!("on {}, {}", and_list(&advice.hosts), advice.cause),
-        format!("{}, then try again", advice.actions),
-    ))
+    Some(refuse(format!("on {}, {}", and_list(&advice.hosts), advice.cause), advice.actions + ", then try again"))
 }
 
 /// The refusal if another cluster may have newer data.
 fn refuse_uncertain_order(candidates: &[OldData<'_>]) -> Verdict {
     let mut saw = Vec::new();
-    let mut commands = Vec::new();
+    let mut hint = Hint::text("to put old data back anyway, name its cluster:");
     for found in candidates {
         let hosts = found.hosts();
         if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {
@@ -128,21 +128,18 @@ fn refuse_uncertain_order(candidates: &[OldData<'_>]) -> Verdict {
                 old.describe_origin(),
                 hosts.join(", ")
             ));
-            commands.push(put_back_command(Some(found.cluster), &hosts));
+            hint = hint.line(put_back_command(Some(found.cluster), &hosts));
         }
     }
 
-    refuse(
-        format!("it is not certain which data is the newest: {}", saw.join("; ")),
-        format!("to put old data back anyway, name its cluster:\n{}", commands.join("\n")),
-    )
+    refuse(format!("it is not certain which data is the newest: {}", saw.join("; ")), hint)
 }
 
 /// The command that puts old data back on these hosts. `of`: its cluster, if it has to be named.
-pub fn put_back_command(of: Option<Id>, hosts: &[&str]) -> String {
-    let hosts = quote(&hosts.join(","));
+pub fn put_back_command(of: Option<Id>, hosts: &[&str]) -> Command {
+    let command = etcdops("recover").arg("--put-back").arg(hosts.join(","));
     match of {
-        Some(of) => format!("etcdops recover --put-back {hosts} --of-cluster {of}"),
-        None => format!("etcdops recover --put-back {hosts}"),
+        Some(of) => command.arg("--of-cluster").arg(of),
+        None => command,
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::base::size::format_bytes;
 use crate::op::host::{OldDataState, PathState};
 use crate::op::{self, Observations, QueryResult};
@@ -140,7 +141,7 @@ impl Condition for OldDataMovable {
         }
 
         if !refused.is_empty() {
-            return refuse(refused.join("; "), "free up disk space manually, and omit --old-data-to");
+            return refuse(refused.join("; "), Hint::repair("free up disk space manually, and omit --old-data-to"));
         }
         Ok(sizes.join(", "))
     }

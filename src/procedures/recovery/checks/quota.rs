@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::base::size::format_bytes;
 use crate::host::service::ServiceState;
 use crate::host::settings::quota::{SETTING, describe_raise, parse_effective_quota};
@@ -56,10 +57,10 @@ impl Condition for Quota {
                         format_bytes(quota),
                         format_bytes(self.above)
                     ),
-                    format!(
+                    Hint::repair(format!(
                         "raise quota-backend-bytes on {host}: {}, then try again",
                         describe_raise(&service.config, self.above)
-                    ),
+                    )),
                 );
             }
             least = least.min(quota);

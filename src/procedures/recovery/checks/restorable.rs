@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
@@ -36,8 +37,6 @@ pub struct Restorable {
 
 pub const KIND: ConditionKind =
     ConditionKind::new::<Restorable>("restorable").defaults_to_step_host(HostParameter::List("on"));
-
-const TOOL_HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 /// The alternatives for a host that lacks the restore tool.
 #[derive(Clone, Copy)]
@@ -152,17 +151,19 @@ impl Restorable {
     }
 
     /// The advice if some of the hosts cannot restore.
-    fn choose_hint(&self, services: &[(&str, &ServiceState)], fallbacks: Fallbacks<'_>) -> String {
+    fn choose_hint(&self, services: &[(&str, &ServiceState)], fallbacks: Fallbacks<'_>) -> Hint {
         let lacks_unit = services.iter().any(|(_, service)| !service.unit.exists && service.unit.masked.is_none());
         if lacks_unit {
-            return format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…");
+            return Hint::repair(format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…"));
         }
 
         let all_have_tools = services.iter().all(|(host, service)| self.choose_tool(host, service, fallbacks).is_ok());
         if self.build || all_have_tools {
-            return "to restore without a host, name the others: --hosts HOST,…".to_owned();
+            return Hint::text("to restore without a host, name the others: --hosts HOST,…");
         }
-        TOOL_HINT.to_owned()
+        Hint::repair("install the tool, or restore with `")
+            + etcdops("recover").arg("--from-backup")
+            + "`, which needs no tool"
     }
 }
 
@@ -283,7 +284,7 @@ mod tests {
         let Err(Unmet::Failed { detail, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else {
             panic!("it passed")
         };
-        assert!(detail.contains("--logical") && !hint.unwrap().contains("etcdutl"), "{detail}");
+        assert!(detail.contains("--logical") && !hint.unwrap().to_string().contains("etcdutl"), "{detail}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
@@ -175,7 +176,7 @@ impl UnmanagedVoters {
             "{}: they would be neither stopped nor fenced, and could keep serving their own clients next to the restored cluster",
             reason.join(", and ")
         );
-        Some(Explanation::new(saw, hint.join("; ")))
+        Some(Explanation::new(saw, Hint::repair(hint.join("; "))))
     }
 }
 
@@ -347,9 +348,12 @@ mod tests {
         };
         let all = |read, failed| DataDirs { read, failed, only: None };
         let Explanation { saw, hint } = refused(&all(read(&obscure), Vec::new())).unwrap();
-        assert!(saw.contains("on etcd-2 and etcd-3") && hint.contains("service: {unit: …}"), "{saw}: {hint}");
+        assert!(
+            saw.contains("on etcd-2 and etcd-3") && hint.to_string().contains("service: {unit: …}"),
+            "{saw}: {hint}"
+        );
         let Explanation { hint, .. } = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();
-        assert!(hint.ends_with("systemctl unmask etcd.service"), "{hint}");
+        assert!(hint.to_string().ends_with("systemctl unmask etcd.service"), "{hint}");
         // The host was set up again, and the only other voter has no quorum.
         let wiped = DataDirState { data_dir: Some("/var/lib/etcd".to_owned()), ..DataDirState::default() };
         assert!(refused(&all(read(&wiped), Vec::new())).is_none());

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::v2_export::V2Summary;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -24,8 +25,10 @@ pub struct V2Data {
 
 pub const KIND: ConditionKind = ConditionKind::new::<V2Data>("v2_data").overridable();
 
-const CHOOSE_ANOTHER: &str =
-    "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST";
+fn suggest_other_backup() -> Hint {
+    let choose = Hint::text("choose a backup that holds it (`v2` in ") + etcdops("backups list") + "), or take one";
+    Hint::when(choose, etcdops("backup").arg("--offline").placeholder("HOST"))
+}
 
 impl V2Data {
     fn judge_saved_keys(&self, saved: V2Summary) -> Verdict {
@@ -36,7 +39,7 @@ impl V2Data {
                     self.backup,
                     saved.format_keys()
                 ),
-                "set enable-v2=true in etcd's configuration on the hosts, with etcd 3.5 or older",
+                Hint::repair("set enable-v2=true in etcd's configuration on the hosts, with etcd 3.5 or older"),
             );
         }
         if saved.lacks_accounts {
@@ -45,7 +48,9 @@ impl V2Data {
                     "backup {} lacks the v2 users and roles, so every client could read and write the v2 keys",
                     self.backup
                 ),
-                "choose an offline backup (`offline, v2` in etcdops backups list), or create them again afterwards",
+                Hint::text("choose an offline backup (`offline, v2` in ")
+                    + etcdops("backups list")
+                    + "), or create them again afterwards",
             );
         }
         Ok("its v2 keys are written back".to_owned())
@@ -77,7 +82,7 @@ impl Condition for V2Data {
         }
         // The hosts may have lost their data, and cannot show what is missing.
         if let Some(error) = &backup.manifest.source.v2_error {
-            return refuse(format!("backup {} lacks the v2 keys ({error})", self.backup), CHOOSE_ANOTHER);
+            return refuse(format!("backup {} lacks the v2 keys ({error})", self.backup), suggest_other_backup());
         }
 
         let data_dirs = assessment.data_dirs();
@@ -89,7 +94,7 @@ impl Condition for V2Data {
                     holding.join(", "),
                     self.backup
                 ),
-                CHOOSE_ANOTHER,
+                suggest_other_backup(),
             );
         }
 

@@ -1,10 +1,13 @@
 //! What the operator reads before and after a recovery: the loss, warnings and next steps.
 
+use std::fmt::Display;
+
 use serde_json::{Value, json};
 
 use super::remains::Remains;
+use crate::base::hint::etcdops;
 use crate::base::humanize::{abbreviate_inline, format_count, format_thousands};
-use crate::base::quote::{join, quote};
+use crate::base::quote::join;
 use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
 use crate::findings::login::etcdctl_argv;
@@ -52,7 +55,7 @@ impl<'a> RecoveryBriefing<'a> {
         self.warnings.push(text.into());
     }
 
-    pub(super) fn add_next_step(&mut self, text: impl Into<String>, command: impl Into<String>) {
+    pub(super) fn add_next_step(&mut self, text: impl Into<String>, command: impl Display) {
         self.next_steps.push(NextStep::new(text, command));
     }
 
@@ -279,10 +282,10 @@ impl<'a> RecoveryBriefing<'a> {
 
         let command = if has_former_size && let Some(host) = fenced.first() {
             sentences.push("To lift a fence, add the host".to_owned());
-            format!("etcdops add-member {}", quote(host))
+            etcdops("add-member").arg(host)
         } else {
             sentences.push(format!("Grow back to {}", format_count(before as u64, "member", "members")));
-            format!("etcdops converge --members {before}")
+            etcdops("converge").arg("--members").arg(before)
         };
         self.add_next_step(sentences.join(". "), command);
     }
@@ -298,7 +301,7 @@ impl<'a> RecoveryBriefing<'a> {
         if self.loss.is_in_old_data() || self.remains.is_serving {
             self.add_next_step(format!("Keep {data}. It may have the only copy of the lost writes."), "");
         } else {
-            self.add_next_step(format!("Later, delete {data}"), "etcdops clean");
+            self.add_next_step(format!("Later, delete {data}"), etcdops("clean"));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The role of each host when old data is put back.
 
+use crate::base::hint::etcdops;
 use crate::cluster::member::Id;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::step::StepContext;
@@ -70,7 +71,7 @@ impl<'a> PutBackHosts<'a> {
             return Some(NextStep::new(text, ""));
         }
         let text = format!("Later, delete the replaced data on {} ({pattern})", self.replaced.join(", "));
-        Some(NextStep::new(text, "etcdops clean"))
+        Some(NextStep::new(text, etcdops("clean")))
     }
 }
 

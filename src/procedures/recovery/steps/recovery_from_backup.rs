@@ -15,6 +15,7 @@ use super::revisions::Revisions;
 use super::upload_route::{Comparison, Upload};
 use super::v2_keys::{V2Plan, will_serve_v2};
 use super::{enable_auth, recovery_dead};
+use crate::base::hint::etcdops;
 use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::cluster::observed::LastKnownState;
 use crate::cluster::version::Version;
@@ -558,12 +559,12 @@ impl<'a> Restoration<'a> {
             let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
             let former_voters = former.iter().filter(|member| !member.learner).count();
             briefing.advise_growing_back(&members, former_voters, &others);
-            briefing.add_next_step("Take a backup, because the cluster ID has changed", "etcdops backup");
+            briefing.add_next_step("Take a backup, because the cluster ID has changed", etcdops("backup"));
         }
 
         if !leaving.is_empty() && self.wanted.old_data_to_backups {
             let text = format!("The only copy of the old data of {} is in the backup store", list(&leaving));
-            briefing.add_next_step(text, "etcdops backups list");
+            briefing.add_next_step(text, etcdops("backups list"));
         } else if !leaving.is_empty() {
             let keeper = self.old_data_host();
             let dir = self.old_data_dir();

@@ -10,12 +10,12 @@ use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::survivor_copy::SurvivorCopy;
 use super::{recovery_dead, revisions};
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::cluster::host::Host;
 use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
-use crate::procedures::recovery::assess::text::{dead_flags, without_flags};
+use crate::procedures::recovery::assess::text::{dead_args, without_args};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
@@ -115,7 +115,7 @@ impl Action for RecoveryFromSurvivor {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let remains = Remains::query(context, observations)?;
         let assessment = remains.assess(context, &self.known.clone().with_chosen_host(self.survivor.as_deref()));
-        let survivor = self.choose_survivor(context, &remains, &assessment).map_err(NotDone::Conflict)?;
+        let survivor = self.choose_survivor(context, &remains, &assessment)?;
         let name = survivor.name;
 
         // If this read fails, the plan announces the unverified pages as a possible loss.
@@ -141,22 +141,25 @@ impl RecoveryFromSurvivor {
         context: &StepContext<'_>,
         remains: &'r Remains<'a>,
         assessment: &Assessment<'_>,
-    ) -> Result<&'r HostRemains<'a>, String> {
+    ) -> Result<&'r HostRemains<'a>, NotDone> {
         let newest = self.default_survivor(assessment);
         // Without a usable data directory any host will do: the condition `newest` gives the reason.
         let any_host = remains.hosts.last().map(|host| host.name);
         let Some(name) = self.survivor.as_deref().or(newest).or(any_host) else {
-            return Err("every host is declared dead".to_owned());
+            return Err(NotDone::Conflict("every host is declared dead".to_owned()));
         };
         let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
-            return Err(recovery_dead::describe_dead_member(name));
+            return Err(NotDone::Conflict(recovery_dead::describe_dead_member(name)));
         };
 
         if self.is_left_out(name) {
-            return Err(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
+            return Err(NotDone::Conflict(format!(
+                "the survivor {name} must be one of the members ({})",
+                self.onto.join(", ")
+            )));
         }
         if let Some(dead) = self.onto.iter().find(|host| context.dead_hosts.contains(host)) {
-            return Err(recovery_dead::describe_dead_member(dead));
+            return Err(NotDone::Conflict(recovery_dead::describe_dead_member(dead)));
         }
 
         // If the hosts have rival histories, only the operator can choose the one to keep.
@@ -165,7 +168,7 @@ impl RecoveryFromSurvivor {
             && let Ok(data_dir) = survivor.data_dir
             && let Some(choice) = assessment.history_choice(newest, data_dir, context.dead_hosts)
         {
-            return Err(format!("{}\n{}", choice.saw, choice.hint));
+            return Err(NotDone::Refused { reason: choice.saw, hint: choice.hint });
         }
         Ok(survivor)
     }
@@ -358,13 +361,11 @@ impl<'a> Rebuild<'a> {
 
     fn format_command(&self) -> String {
         let RecoveryFromSurvivor { onto, without, .. } = self.wanted;
-        let hosts = if onto.is_empty() { String::new() } else { format!(" --hosts {}", quote(&onto.join(","))) };
-        format!(
-            "etcdops recover --force-new-cluster {}{hosts}{}{}",
-            quote(self.survivor.name),
-            dead_flags(self.context.dead_hosts),
-            without_flags(without)
-        )
+        let mut command = etcdops("recover").arg("--force-new-cluster").arg(self.survivor.name);
+        if !onto.is_empty() {
+            command = command.arg("--hosts").arg(onto.join(","));
+        }
+        command.args(dead_args(self.context.dead_hosts)).args(without_args(without)).to_string()
     }
 
     fn briefing(&self, leases: &LeasePlan) -> RecoveryBriefing<'_> {
@@ -402,7 +403,7 @@ impl<'a> Rebuild<'a> {
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
         if !self.wanted.followed {
             briefing.advise_growing_back(&members, self.data_dir.voters.len(), &fenced);
-            briefing.add_next_step("Take a backup", "etcdops backup");
+            briefing.add_next_step("Take a backup", etcdops("backup"));
         }
         if !self.wanted.moves_old_data {
             briefing.advise_on_old_data(self.joiners());

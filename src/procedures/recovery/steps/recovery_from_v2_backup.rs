@@ -9,7 +9,7 @@ use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::Remains;
 use super::{recovery_dead, revisions};
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::Observations;
@@ -117,7 +117,7 @@ impl Action for RecoveryFromV2Backup {
         briefing.advise_growing_back(&recovered, members.len(), &fenced);
         briefing.add_next_step(
             "Take a backup that includes the v2 data",
-            format!("etcdops backup --offline {}", quote(&self.host)),
+            etcdops("backup").arg("--offline").arg(&self.host),
         );
         briefing.advise_on_old_data(&recovered);
 

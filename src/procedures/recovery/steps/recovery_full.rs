@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::control_plane_inspect::find_api_server_hosts;
+use crate::base::hint::etcdops;
 use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
-use crate::procedures::recovery::assess::text::{dead_flags, without_flags};
+use crate::procedures::recovery::assess::text::{dead_args, without_args};
 use crate::step::api_server::list_node_replacement_steps;
 use crate::step::briefing::{Briefing, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -92,11 +93,11 @@ impl Action for RecoveryFull {
         let destination = self.old_data_to.split_once(':');
 
         Ok(json!(FullRecovery {
-            command: format!(
-                "etcdops recover --full{}{}",
-                dead_flags(context.dead_hosts),
-                without_flags(&self.without)
-            ),
+            command: etcdops("recover")
+                .arg("--full")
+                .args(dead_args(context.dead_hosts))
+                .args(without_args(&self.without))
+                .to_string(),
             remaining: self.voters.iter().filter(|host| !self.join.contains(host)).collect(),
             fenced_first: self.join.iter().filter(|host| self.must_fence_before_join(host)).collect(),
             old_data_on: destination.map(|(host, _)| host),
@@ -137,7 +138,7 @@ impl RecoveryFull {
         if !self.departed.is_empty() || !self.spares.is_empty() || !self.promote.is_empty() {
             briefing.add_next_step(
                 "Update the list of members in clients, load balancers and configuration management",
-                "etcdops members",
+                etcdops("members"),
             );
         }
         briefing

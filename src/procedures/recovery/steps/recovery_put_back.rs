@@ -10,6 +10,7 @@ use super::patroni::LastState;
 use super::put_back_hosts::{PutBackHosts, SurveyedHost};
 use super::remains::{Remains, history};
 use super::revisions;
+use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
@@ -98,7 +99,7 @@ impl Action for RecoveryPutBack {
         let roles = PutBackHosts::assign(&hosts, assessed.cluster_id.parse::<Id>().ok(), &joiners);
 
         let mut next_steps = assessed.next_steps;
-        next_steps.push(NextStep::new("Take a backup", "etcdops backup"));
+        next_steps.push(NextStep::new("Take a backup", etcdops("backup")));
         next_steps.extend(roles.advise_on_replaced_data(context, !assessed.data_loss.is_empty()));
 
         output["stopped"] = json!(roles.stopped);

@@ -1,6 +1,7 @@
 //! What is left of a cluster: the units and data directories on the hosts that are not declared dead, the members that
 //! respond, and the backups.
 
+use crate::base::hint::etcdops;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::LastKnownState;
@@ -198,7 +199,10 @@ impl<'a> Remains<'a> {
 
     pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, NotDone> {
         let found = self.backup_store.and_then(|backup_store| backup_store.find(name));
-        found.ok_or_else(|| NotDone::Conflict(format!("backup `{name}` was not found: etcdops backups list")))
+        found.ok_or_else(|| NotDone::Refused {
+            reason: format!("backup `{name}` was not found"),
+            hint: etcdops("backups list").into(),
+        })
     }
 
     /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::base::duration::Span;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
 use crate::cluster::side::ServingSide;
@@ -43,7 +43,8 @@ impl SideFence {
         let stop = etcdops("stop").args(&self.hosts);
         Err(DataRisk {
             reason: format!("cannot fence {}: no other side of the cluster is serving", and_list(&self.hosts)),
-            hint: format!("check the cluster: etcdops health\nto stop members without a fence: {stop}"),
+            hint: Hint::when("check the cluster", etcdops("health"))
+                .otherwise(Hint::when("to stop members without a fence", stop)),
             confirmed: true,
         })
     }
@@ -59,7 +60,7 @@ impl SideFence {
 
         Err(DataRisk {
             reason: format!("cannot fence a part of a side: it also has {}", and_list(&missing)),
-            hint: etcdops("stop").arg("--fence").args(&self.hosts).args(&missing).to_string(),
+            hint: etcdops("stop").arg("--fence").args(&self.hosts).args(&missing).into(),
             confirmed: true,
         })
     }
@@ -141,7 +142,9 @@ mod tests {
             members: Vec::new(),
             revision: 1,
         };
-        SideFence { hosts: split(hosts) }.check(&sides.iter().map(side).collect::<Vec<_>>()).map_err(|risk| risk.hint)
+        SideFence { hosts: split(hosts) }
+            .check(&sides.iter().map(side).collect::<Vec<_>>())
+            .map_err(|risk| risk.hint.to_string())
     }
 
     #[test]

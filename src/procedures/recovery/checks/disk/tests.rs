@@ -206,7 +206,10 @@ fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
             let Err(Unmet::Failed { detail, hint }) = judge(&disk, one, free_space) else {
                 panic!("{fragment}: it passed");
             };
-            assert!(detail.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{detail}");
+            assert!(
+                detail.contains(fragment) && hint.is_some_and(|hint| hint.to_string().ends_with("or so")),
+                "{detail}"
+            );
         }
         // A host that keeps the old data and is restored itself needs space for both.
         let both = DiskSpace {

@@ -244,7 +244,7 @@ fn a_remembered_leader_is_waited_out() {
         let Err(Unmet::Failed { hint, .. }) = super::refuse_remembered_leader("etcd-2", timeout) else {
             panic!("it passed")
         };
-        assert!(hint.unwrap().contains(fragment), "{fragment}");
+        assert!(hint.unwrap().to_string().contains(fragment), "{fragment}");
     }
 }
 
