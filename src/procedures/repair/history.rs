@@ -44,7 +44,7 @@ impl RepairStop {
         };
         let rearm = Hint::when("To re-arm it", etcdops("converge").args(["--repair", "--rearm"]));
         let details = Hint::when("For the last repair", etcdops("runs show").arg(run.to_string()));
-        Reason::new(format!("Automatic repair has stopped, because {cause}."), rearm.line(details))
+        Reason::new(format!("Automatic repair has stopped, because {cause}."), rearm.otherwise(details))
     }
 
     pub fn to_problem(&self) -> Problem {
@@ -126,7 +126,7 @@ impl History {
         let (count, wait) = (attempts.len(), format_seconds(remaining.as_secs()));
         let text = format!("{count} attempts failed after their backup. The next one is in {wait}.");
         let details = Hint::when("For the cause", etcdops("runs show").arg(last.run.to_string()));
-        Some(Reason::new(text, details.line(Hint::when("To try now", etcdops("converge").arg("--repair")))))
+        Some(Reason::new(text, details.otherwise(Hint::when("To try now", etcdops("converge").arg("--repair")))))
     }
 
     /// Another run may have stopped the member on purpose, and may be resumed at any time.

@@ -109,7 +109,7 @@ impl Repairable {
 }
 
 fn to_refusal(Reason { text, hint }: Reason) -> Unmet {
-    Unmet::Failed { detail: text.trim_end_matches('.').to_owned(), hint: Some(hint.to_string()) }
+    Unmet::Failed { detail: text.trim_end_matches('.').to_owned(), hint: Some(hint) }
 }
 
 #[cfg(test)]
