@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::hint::{Hint, etcdops};
 use crate::host::settings::catalog::{self, Structural};
 
 /// The settings to change, by the names of their flags. `None` removes a setting.
@@ -12,13 +13,13 @@ pub struct Change(pub BTreeMap<String, Option<String>>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     pub reason: String,
-    pub hint: Option<String>,
+    pub hint: Option<Hint>,
     /// The request is malformed, as opposed to unsafe.
     pub is_usage: bool,
 }
 
 impl Rejection {
-    pub(super) fn new(reason: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub(super) fn new(reason: impl Into<String>, hint: impl Into<Hint>) -> Self {
         Self { reason: reason.into(), hint: Some(hint.into()), is_usage: false }
     }
 
@@ -104,40 +105,54 @@ fn changeable(typed: &str) -> Result<String, Rejection> {
 }
 
 fn unsafe_setting(name: &str, what: Structural) -> Rejection {
-    const BY_HAND: &str = "edit it on one host at a time, then run: etcdops restart HOST";
+    let restart = || etcdops("restart").placeholder("HOST");
+    let replace = || etcdops("replace-member").placeholder("MEMBER");
+    let by_hand = || Hint::repair("edit it on one host at a time").and_run(restart());
+
     let (reason, hint) = match what {
-        Structural::Name => ("identifies a single member", "to get a new member: etcdops replace-member MEMBER"),
+        Structural::Name => ("identifies a single member", Hint::when("to get a new member", replace())),
         Structural::Directory => (
             "locates the data of a member, and a restart does not move the data",
-            "to move the data, run the example runbook: etcdops run ./move-data.yaml\nor rebuild the member: etcdops replace-member MEMBER",
+            Hint::when("to move the data, run the example runbook", etcdops("run").arg("./move-data.yaml"))
+                .or(Hint::when("rebuild the member", replace())),
         ),
-        Structural::PeerUrls => ("must match the member list", "etcdops update-member MEMBER --peer-url URL"),
+        Structural::PeerUrls => (
+            "must match the member list",
+            etcdops("update-member").placeholder("MEMBER").arg("--peer-url").placeholder("URL").into(),
+        ),
         Structural::ClientUrls => (
             "must match the address of each member in the inventory",
-            "edit it on one host at a time, run 'etcdops restart HOST', and update client_url in the inventory",
+            Hint::repair("edit it on one host at a time, run '")
+                + restart()
+                + "', and update client_url in the inventory",
         ),
         Structural::Bootstrap => (
             "has no effect on a member that has data",
-            "to change the membership: etcdops add-member HOST, or etcdops remove-member MEMBER",
+            Hint::text("to change the membership: ")
+                + etcdops("add-member").placeholder("HOST")
+                + ", or "
+                + etcdops("remove-member").placeholder("MEMBER"),
         ),
         Structural::ForceNewCluster => (
             "makes each member a cluster of its own",
-            "to recover from quorum loss: etcdops recover\nto find a leftover flag: etcdops config check",
+            Hint::when("to recover from quorum loss", etcdops("recover"))
+                .otherwise(Hint::when("to find a leftover flag", etcdops("config check"))),
         ),
         Structural::Certificates => (
             "must match the certificates of the other members",
-            "to renew certificates: etcdops certs renew\nto change the CA: etcdops certs replace-ca\n\
-             to add TLS or client certificates: etcdops certs enable",
+            Hint::when("to renew certificates", etcdops("certs renew"))
+                .otherwise(Hint::when("to change the CA", etcdops("certs replace-ca")))
+                .otherwise(Hint::when("to add TLS or client certificates", etcdops("certs enable"))),
         ),
-        Structural::PeerAccess => ("can make a member reject its peers", BY_HAND),
-        Structural::Mode => ("changes how etcd is started", BY_HAND),
+        Structural::PeerAccess => ("can make a member reject its peers", by_hand()),
+        Structural::Mode => ("changes how etcd is started", by_hand()),
     };
     Rejection::new(format!("{name} {reason}"), hint)
 }
 
 fn value_of(name: &str, typed: &str) -> Result<String, Rejection> {
     if typed.is_empty() {
-        let hint = Some(format!("to use the default: etcdops settings unset {name}"));
+        let hint = Some(Hint::when("to use the default", etcdops("settings unset").arg(name)));
         return Err(Rejection { hint, ..Rejection::usage(format!("the value of {name} is empty")) });
     }
     // systemd, shells and kubelet each expand these differently.
@@ -150,11 +165,12 @@ fn value_of(name: &str, typed: &str) -> Result<String, Rejection> {
     match (name, value.as_str()) {
         ("unsafe-no-fsync", "true") => Err(Rejection::new(
             "unsafe-no-fsync loses acknowledged writes in a power failure",
-            "to find out why writes are slow: etcdops diagnose",
+            Hint::when("to find out why writes are slow", etcdops("diagnose")),
         )),
         ("v2-deprecation", "write-only-drop-data" | "gone") => Err(Rejection::new(
             format!("v2-deprecation={value} deletes data, which a rollback cannot restore"),
-            "take a backup, edit it on one host at a time, then run: etcdops restart HOST",
+            Hint::repair("take a backup, edit it on one host at a time")
+                .and_run(etcdops("restart").placeholder("HOST")),
         )),
         _ => Ok(value),
     }
@@ -189,7 +205,7 @@ mod tests {
         ] {
             for rejection in [set(&[&format!("{name}=true")]), Change::parse(&[], &[name.to_owned()])] {
                 let rejection = rejection.unwrap_err();
-                assert!(!rejection.is_usage && rejection.hint.unwrap().contains(command), "{name}");
+                assert!(!rejection.is_usage && rejection.hint.unwrap().to_string().contains(command), "{name}");
             }
         }
         assert!(set(&["unsafe-no-fsync=yes"]).is_err() && set(&["unsafe-no-fsync=false"]).is_ok());

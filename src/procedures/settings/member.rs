@@ -1,7 +1,7 @@
 //! The effect of a change on one member: the files to edit, and whether etcd must restart.
 
 use super::change::{Change, Rejection};
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::MemberState;
 use crate::cluster::version::Version;
@@ -92,25 +92,30 @@ impl<'a> MemberChange<'a> {
         if self.service.kind == ServiceKind::K3s {
             return Err(Rejection::new(
                 "k3s and rke2 overwrite the configuration of etcd at each start",
-                "add the settings to `etcd-arg` in their config.yaml, then restart one server at a time",
+                Hint::repair("add the settings to `etcd-arg` in their config.yaml, then restart one server at a time"),
             ));
         }
         if let Some(reason) = self.service.missing_unit_error() {
-            return Err(Rejection::new(format!("{host}: {reason}"), "etcdops config check"));
+            return Err(Rejection::new(format!("{host}: {reason}"), etcdops("config check")));
         }
         // The edits would go to the override's files, which disappear with it.
         if let Some(name) = self.service.changes.overrides.keys().next() {
-            return Err(Rejection::new(
-                format!("{host} has temporary settings ({name})"),
-                if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
-            ));
+            let hint = if name == "debug-log" {
+                etcdops("debug-log off").into()
+            } else {
+                Hint::when("to remove them, see", etcdops("health"))
+            };
+            return Err(Rejection::new(format!("{host} has temporary settings ({name})"), hint));
         }
 
         let by_hand = |reason: String, lines: &[String]| {
-            let restart = || format!("then run: etcdops restart {}", quote(host));
-            let apply = self.config.describe_apply_steps(host).unwrap_or_else(restart);
             let lines = if lines.is_empty() { String::new() } else { format!(": {}", lines.join(" ")) };
-            Rejection::new(format!("{host}: {reason}"), format!("edit the configuration of {host}{lines}\n{apply}"))
+            let edit = Hint::repair(format!("edit the configuration of {host}{lines}"));
+            let hint = match self.config.describe_apply_steps(host) {
+                Some(steps) => edit.line(steps),
+                None => edit.then(etcdops("restart").arg(host)),
+            };
+            Rejection::new(format!("{host}: {reason}"), hint)
         };
         let edits = writer::plan_edits(self.unit, self.config, &self.wanted());
         let edits = edits.map_err(|refused| by_hand(refused.reason, &refused.lines))?;

@@ -2,6 +2,7 @@
 
 use super::change::{Change, Rejection};
 use super::member::{MODE, MemberChange, RETENTION};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::base::suggest::closest_match;
 use crate::cluster::host::ServiceKind;
@@ -29,7 +30,7 @@ pub(super) fn flags(change: &Change) -> Vec<String> {
 pub(super) fn validate(member: &MemberChange<'_>, report: Option<&FlagReport>) -> Checked {
     member.edits()?;
     let Some(version) = report.map(|report| report.version).or_else(|| member.version()) else {
-        return Err(Rejection::new(format!("the etcd version of {} is unknown", member.host), "etcdops health"));
+        return Err(Rejection::new(format!("the etcd version of {} is unknown", member.host), etcdops("health")));
     };
     for (name, value) in member.change.values() {
         is_supported(member, name, value, version, report)?;
@@ -45,7 +46,10 @@ pub(super) fn validate(member: &MemberChange<'_>, report: Option<&FlagReport>) -
 
 pub(super) fn unknown_name(name: &str) -> Rejection {
     let near = closest_match(name, catalog::ALL.iter().map(|known| known.name));
-    let hint = near.map_or_else(|| "etcdops settings --all".to_owned(), |near| format!("did you mean `{near}`?"));
+    let hint = match near {
+        Some(near) => Hint::text(format!("did you mean `{near}`?")),
+        None => etcdops("settings").arg("--all").into(),
+    };
     Rejection::new(format!("unknown setting `{name}`"), hint)
 }
 
@@ -63,8 +67,10 @@ fn is_supported(
         (None, _) if rejected.is_some() || report.is_none() => Err(unknown_name(name)),
         (Some(known), _) if !known.is_in(version) => {
             let hint = match translated(name, value, version) {
-                Some((name, value)) => format!("for this version, use: etcdops settings set {name}={value}"),
-                None => "to list the settings of this version: etcdops settings --all".to_owned(),
+                Some((name, value)) => {
+                    Hint::when("for this version, use", etcdops("settings set").arg(format!("{name}={value}")))
+                }
+                None => Hint::when("to list the settings of this version", etcdops("settings").arg("--all")),
             };
             Err(Rejection::new(format!("{installed} does not support {name}"), hint))
         }
@@ -94,7 +100,7 @@ fn has_one_spelling(member: &MemberChange<'_>, name: &str) -> Checked {
             let other = if name == old { new.as_str() } else { old };
             return Err(Rejection::new(
                 format!("etcd on {} does not start with both {old} and {new}", member.host),
-                format!("first run: etcdops settings unset {other}"),
+                Hint::when("first run", etcdops("settings unset").arg(other)),
             ));
         }
     }
@@ -112,7 +118,7 @@ fn fits_config_file(member: &MemberChange<'_>) -> Checked {
     match member.change.0.iter().find(is_unsupported) {
         Some((name, _)) => Err(Rejection::new(
             format!("changing {name} in a configuration file is not supported ({path} on {})", member.host),
-            "edit the file on one host at a time, then run: etcdops restart HOST",
+            Hint::repair("edit the file on one host at a time").and_run(etcdops("restart").placeholder("HOST")),
         )),
         None => Ok(()),
     }
@@ -129,21 +135,28 @@ fn timeouts(member: &MemberChange<'_>) -> Checked {
     let present = number(member.configured(HEARTBEAT), 100);
 
     let (reason, hint) = if election > 50_000 {
-        (format!("{ELECTION} ({election} ms) exceeds etcd's limit of 50000 ms"), format!("lower {ELECTION}"))
+        (
+            format!("{ELECTION} ({election} ms) exceeds etcd's limit of 50000 ms"),
+            Hint::text(format!("lower {ELECTION}")),
+        )
     } else if election < heartbeat.saturating_mul(5) {
         (
             format!("{ELECTION} ({election} ms) must be at least 5 times {HEARTBEAT} ({heartbeat} ms)"),
-            format!("set both together, such as: etcdops settings set {HEARTBEAT}=250 {ELECTION}=2500"),
+            suggest_setting_both([format!("{HEARTBEAT}=250"), format!("{ELECTION}=2500")]),
         )
     } else if election < present.saturating_mul(2) {
         (
             format!("{ELECTION} ({election} ms) is too short while the leader sends a heartbeat every {present} ms"),
-            format!("first run: etcdops settings set {HEARTBEAT}={heartbeat}"),
+            Hint::when("first run", etcdops("settings set").arg(format!("{HEARTBEAT}={heartbeat}"))),
         )
     } else {
         return Ok(());
     };
     Err(Rejection::new(reason, hint))
+}
+
+fn suggest_setting_both(assignments: [String; 2]) -> Hint {
+    Hint::when("set both together, such as", etcdops("settings set").args(assignments))
 }
 
 /// The mode decides whether the retention counts time or revisions.
@@ -162,10 +175,7 @@ fn compaction(member: &MemberChange<'_>) -> Checked {
     } else {
         return Ok(());
     };
-    Err(Rejection::new(
-        reason,
-        format!("set both together, such as: etcdops settings set {MODE}=periodic {RETENTION}=1h"),
-    ))
+    Err(Rejection::new(reason, suggest_setting_both([format!("{MODE}=periodic"), format!("{RETENTION}=1h")])))
 }
 
 fn above_database(member: &MemberChange<'_>) -> Checked {
@@ -179,7 +189,7 @@ fn above_database(member: &MemberChange<'_>) -> Checked {
                 format_bytes(size),
                 format_bytes(quota)
             ),
-            "choose a larger quota, or shrink the database first: etcdops defrag --compact",
+            Hint::when("choose a larger quota, or shrink the database first", etcdops("defrag").arg("--compact")),
         )),
         None => Ok(()),
     }
@@ -248,9 +258,9 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
     for (names, is_broken, reason) in rules {
         if is_broken && names.iter().any(|name| member.change.has(name)) {
             let hint = match names {
-                ["client-cert-auth"] => "etcdops certs enable --client-certs",
-                ["peer-client-cert-auth"] => "etcdops certs enable",
-                _ => "etcdops settings --all",
+                ["client-cert-auth"] => etcdops("certs enable").arg("--client-certs"),
+                ["peer-client-cert-auth"] => etcdops("certs enable"),
+                _ => etcdops("settings").arg("--all"),
             };
             return Err(Rejection::new(format!("{}: {reason}", member.host), hint));
         }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::host::settings::catalog;
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
@@ -55,7 +56,7 @@ impl Condition for SettingsValid {
         let rows = &observations.cluster()?.members;
         if let Some(row) = rows.iter().find(|row| row.member.is_some() && row.host.is_none()) {
             let saw = format!("the inventory has no host for the member {}", observation::describe_member(row));
-            return refuse(saw, "add its host under `hosts:` in the inventory");
+            return refuse(saw, Hint::repair("add its host under `hosts:` in the inventory"));
         }
 
         let members = members.into_iter().collect::<Result<Vec<_>, _>>()?;

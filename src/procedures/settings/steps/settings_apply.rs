@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::hash::sha256_hex;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::MemberHealth;
 use crate::host::service::{self, ServiceState, SettingsHint};
 use crate::host::settings::ConfigState;
@@ -197,8 +198,9 @@ impl Action for SettingsApply {
         _context: &StepContext<'_>,
         error: &CallError,
         _observations: &Observations,
-    ) -> Option<String> {
-        (error.fault == Fault::Refused).then(|| "to find the cause: etcdops logs --since 15m".to_owned())
+    ) -> Option<Hint> {
+        (error.fault == Fault::Refused)
+            .then(|| Hint::when("to find the cause", etcdops("logs").args(["--since", "15m"])))
     }
 
     fn default_timeout(&self) -> Span {
