@@ -344,7 +344,7 @@ fn require_lost_quorum(verdict: ClusterVerdict, choice: &Choice<'_>) -> Result<(
             };
             Err(Obstacle {
                 reason: "it has quorum".to_owned(),
-                hint: Hint::when("To repair a pod", replace).line(Hint::when("To restore keys", restore)),
+                hint: Hint::when("To repair a pod", replace).otherwise(Hint::when("To restore keys", restore)),
             })
         }
     }

@@ -74,7 +74,8 @@ impl<'a> Sources<'a> {
         let recover = || etcdops("recover").arg("--manual");
         let mut hint = Hint::when("To use the volume of a pod", recover().arg("--from-copy").placeholder("POD"));
         if let Some(backup) = self.newest_backup() {
-            hint = hint.line(Hint::when("To use the newest backup", recover().args(["--from-backup", &backup.name])));
+            hint =
+                hint.otherwise(Hint::when("To use the newest backup", recover().args(["--from-backup", &backup.name])));
         }
         Obstacle { reason, hint }
     }
