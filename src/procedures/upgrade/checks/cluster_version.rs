@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::base::hint::etcdops;
 use crate::cluster::host::Host;
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
@@ -53,6 +54,6 @@ impl Condition for ClusterVersion {
         }
         message.sort();
         message.dedup();
-        refuse(format!("the cluster's version is {}", message.join(", ")), "etcdops health")
+        refuse(format!("the cluster's version is {}", message.join(", ")), etcdops("health"))
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberState, Observed};
@@ -280,10 +280,10 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
 
         let silent = || {
             format!(
-                "{} does not report its version, and all members must be up: etcdops health says how to start it; if {host} is permanently \
-                 lost: etcdops replace-member {}",
+                "{} does not report its version, and all members must be up: `etcdops health` says how to start it; if {host} is permanently \
+                 lost: {}",
                 observation::describe_member(state),
-                quote(host)
+                etcdops("replace-member").arg(host)
             )
         };
         found.push(state.version.ok_or_else(silent)?);

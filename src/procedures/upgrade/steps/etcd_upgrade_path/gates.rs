@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use crate::base::hint::etcdops;
 use crate::base::sort::CollectMap;
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
@@ -304,7 +305,8 @@ fn describe_edits(hosts: &BTreeSet<&str>, version: WantedVersion) -> String {
 pub fn why_wrong(id: Id) -> String {
     format!(
         "member {id} is marked as removed in the data although it belongs to the cluster (etcd 3.5.26 and later do that after an upgrade from 3.4), \
-         and 3.6 would expel it. A member that is replaced gets another ID, so replace each one first: etcdops replace-member"
+         and 3.6 would expel it. A member that is replaced gets another ID, so replace each one first: {}",
+        etcdops("replace-member")
     )
 }
 
