@@ -97,8 +97,8 @@ pub(super) fn list_warnings(report: &V2Report, is_drop: bool) -> Vec<String> {
 pub(super) fn list_steps_after_drop(host: &str, context: &StepContext<'_>) -> Vec<NextStep> {
     let restore = etcdops("recover").args(["--from-backup", &name_offline_backup(context, host)]);
     vec![
-        NextStep::new("Upgrade the cluster", etcdops("upgrade").args(["--to", "3.6"]).to_string()),
-        NextStep::new("To get the v2 data back instead, and lose all later writes", restore.to_string()),
+        NextStep::new("Upgrade the cluster", etcdops("upgrade").args(["--to", "3.6"])),
+        NextStep::new("To get the v2 data back instead, and lose all later writes", restore),
     ]
 }
 
@@ -121,6 +121,6 @@ pub(super) fn list_steps_after_copy(report: &V2Report) -> Vec<NextStep> {
         "Switch all v2 clients to the v3 API. Keys keep their names, but v2 indexes are not valid as revisions.",
         "",
     ));
-    steps.push(NextStep::new("Delete the v2 data", etcdops("migrate-v2").arg("--drop").to_string()));
+    steps.push(NextStep::new("Delete the v2 data", etcdops("migrate-v2").arg("--drop")));
     steps
 }

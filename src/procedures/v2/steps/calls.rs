@@ -1,6 +1,6 @@
 //! How `v2.copy`, `v2.drop` and `v2.restore` make their call and handle its failure.
 
-use crate::base::hint::Command;
+use crate::base::hint::{Command, Hint};
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Op, V2Task};
 use crate::op::{Call, CallError, CallTarget, Observations, Rejection};
@@ -31,7 +31,7 @@ pub(super) fn is_temporary(error: &CallError) -> bool {
     error.is_connection_fault() || membership::is_temporary(error) || error.is(Rejection::LeaseNotFound)
 }
 
-pub(super) fn suggest_new_run(context: &StepContext<'_>, error: &CallError, command: &Command) -> Option<String> {
+pub(super) fn suggest_new_run(context: &StepContext<'_>, error: &CallError, command: Command) -> Option<Hint> {
     (error.symptom == Some(Symptom::V2StoreChanged))
-        .then(|| format!("{}\nstop the v2 clients, then run: {command}", start_over_hint(context.run)))
+        .then(|| start_over_hint(context.run).line(Hint::repair("stop the v2 clients").and_run(command)))
 }

@@ -1,11 +1,14 @@
 //! Keeps a cluster with v2 data from being upgraded to etcd 3.6.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::cluster::version::Version;
 use crate::op::v2::{READ_TIMEOUT, V2Api, V2Content, V2Member, V2Sources};
-use crate::op::{CHECK_CONNECTIONS_HINT, CallError, Observations, Query};
+use crate::op::{CallError, Observations, Query, check_connections_hint};
 
-pub(super) const ENABLE_API_HINT: &str = "enable the v2 API first: etcdops settings set enable-v2=true";
+pub(super) fn enable_api_hint() -> Hint {
+    Hint::when("enable the v2 API first", etcdops("settings set").arg("enable-v2=true"))
+}
 
 /// A member that responds but does not show its version may have one.
 fn has_v2_store(state: &MemberState) -> bool {
@@ -33,16 +36,18 @@ pub(crate) fn query_content<'o>(
 }
 
 /// The reason and the hint, unless the v2 store is known to be empty.
-pub(crate) fn refuse_upgrade(content: &V2Content) -> Option<(String, String)> {
+pub(crate) fn refuse_upgrade(content: &V2Content) -> Option<(String, Hint)> {
     let reason = format!("the cluster {}\netcd 3.6 does not support v2 keys, users or roles.", content.describe()?);
     if content.describe_names().is_none() {
-        return Some((reason, CHECK_CONNECTIONS_HINT.to_owned()));
+        return Some((reason, check_connections_hint()));
     }
-    let login = if content.api == V2Api::Denied { "\nto log in to the v2 API, add: --user root" } else { "" };
-    let enable = if content.api == V2Api::Disabled { format!("{ENABLE_API_HINT}\n") } else { String::new() };
-    let hint = format!(
-        "{enable}to keep the keys, copy them to v3: etcdops migrate-v2\n\
-         then delete the v2 data: etcdops migrate-v2 --drop{login}"
-    );
+
+    let enable = if content.api == V2Api::Disabled { enable_api_hint() } else { Hint::default() };
+    let mut hint = enable
+        .line(Hint::when("to keep the keys, copy them to v3", etcdops("migrate-v2")))
+        .line(Hint::after("then delete the v2 data", etcdops("migrate-v2").arg("--drop")));
+    if content.api == V2Api::Denied {
+        hint = hint.line("to log in to the v2 API, add: --user root");
+    }
     Some((reason, hint))
 }

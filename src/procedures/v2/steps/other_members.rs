@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::gate::list_other_members;
 use super::v2_compare::explain_error;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::wal::V2Name;
@@ -59,7 +59,7 @@ impl OtherMembers {
                 "cannot delete v2 keys whose names are not UTF-8 on {}\nThe v2 API does not show their real names.",
                 and_list(&to_restart)
             ),
-            hint: format!("a restart gives them the names that the API shows: {}", etcdops("restart").args(to_restart)),
+            hint: Hint::when("a restart gives them the names that the API shows", etcdops("restart").args(to_restart)),
         })
     }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::op::Observations;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::procedures::v2::steps::gate;
@@ -42,9 +42,11 @@ impl Action for V2Check {
         };
         let hosts: Vec<&String> =
             observed.members.iter().filter_map(|state| state.host.as_ref()).filter(has_override).collect();
-        let restart =
-            (!hosts.is_empty()).then(|| format!("remove its temporary settings: {}\n", etcdops("restart").args(hosts)));
-        let hint = format!("{}\n{}{migrate}", start_over_hint(context.run), restart.unwrap_or_default());
-        Err(NotDone::Refused { reason, hint })
+
+        let mut hint = start_over_hint(context.run);
+        if !hosts.is_empty() {
+            hint = hint.line(Hint::when("remove its temporary settings", etcdops("restart").args(hosts)));
+        }
+        Err(NotDone::Refused { reason, hint: hint.line(migrate) })
     }
 }

@@ -5,11 +5,12 @@ use serde_json::{Value, json};
 
 use super::briefing;
 use super::other_members::OtherMembers;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::observed::{Observed, Role, Symptom};
 use crate::op::v2::{V2Api, V2Content, V2Mark, V2Op, V2Report, V2Task};
-use crate::op::{self, CHECK_CONNECTIONS_HINT, CallError, Fault, Observations, Query};
-use crate::procedures::v2::steps::gate::{ENABLE_API_HINT, query_content};
+use crate::op::{self, CallError, Fault, Observations, Query, check_connections_hint};
+use crate::procedures::v2::steps::gate::{enable_api_hint, query_content};
 use crate::step::briefing::{Briefing, DATA_LOSS, DIFF, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
@@ -70,16 +71,15 @@ const OTHER_HOST_HINT: &str = "to read another member, add: --host HOST";
 const LOGIN_HINT: &str = "log in as a v2 user with the root role, by adding: --user root\n\
     if v3 authentication is enabled too, the user needs the same password in both APIs";
 
-fn refuse(reason: impl Into<String>, hint: impl Into<String>) -> NotDone {
+fn refuse(reason: impl Into<String>, hint: impl Into<Hint>) -> NotDone {
     NotDone::Refused { reason: reason.into(), hint: hint.into() }
 }
 
 pub(super) fn explain_error(error: &CallError) -> NotDone {
     let hint = if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) {
-        LOGIN_HINT.to_owned()
+        Hint::text(LOGIN_HINT)
     } else {
-        let check = error.remedy().unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
-        format!("{check}\n{OTHER_HOST_HINT}")
+        error.remedy().unwrap_or_else(check_connections_hint).line(OTHER_HOST_HINT)
     };
     refuse(format!("failed to {error}"), hint)
 }
@@ -92,7 +92,10 @@ impl V2Compare {
         members.stable_sort_by_key(|state| (state.role == Some(Role::Leader), &state.host));
         if members.is_empty() {
             let place = self.host.as_deref().unwrap_or("any host of the inventory");
-            return Err(refuse(format!("no healthy voter runs on {place}"), "check the cluster: etcdops health"));
+            return Err(refuse(
+                format!("no healthy voter runs on {place}"),
+                Hint::when("check the cluster", etcdops("health")),
+            ));
         }
 
         let apis: Vec<_> = members.iter().map(|state| observations.v2_api(&state.endpoint)).collect();
@@ -111,7 +114,7 @@ impl V2Compare {
             return Err(explain_error(error));
         }
         match content.and_then(V2Content::describe) {
-            Some(found) => Err(refuse(format!("the v2 API is disabled\nThe cluster {found}."), ENABLE_API_HINT)),
+            Some(found) => Err(refuse(format!("the v2 API is disabled\nThe cluster {found}."), enable_api_hint())),
             None => Ok(None),
         }
     }
@@ -125,7 +128,7 @@ impl V2Compare {
         {
             let found = report.content.describe().unwrap_or_else(|| "has no v2 data".to_owned());
             let reason = format!("no v2 key starts with {prefix}\nThe cluster {found}.");
-            return Err(refuse(reason, "list the content: etcdops migrate-v2 --plan"));
+            return Err(refuse(reason, Hint::when("list the content", etcdops("migrate-v2").arg("--plan"))));
         }
         if report.conflicts.count > 0 && !self.drop && !self.partial {
             return Err(refuse(
@@ -154,7 +157,10 @@ impl Action for V2Compare {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if self.drop && (self.prefix.is_some() || self.partial) {
             let reason = "--drop deletes all v2 data, and cannot be combined with --prefix or --partial";
-            return Err(refuse(reason, "see what it deletes: etcdops migrate-v2 --drop --plan"));
+            return Err(refuse(
+                reason,
+                Hint::when("see what it deletes", etcdops("migrate-v2").args(["--drop", "--plan"])),
+            ));
         }
 
         let observed = observations.cluster()?;
@@ -167,7 +173,10 @@ impl Action for V2Compare {
             && !version.has_v2_api()
         {
             let reason = format!("a member already runs etcd {version}, which cannot apply v2 requests");
-            return Err(refuse(reason, "return it to 3.5 first: etcdops downgrade --to 3.5"));
+            return Err(refuse(
+                reason,
+                Hint::when("return it to 3.5 first", etcdops("downgrade").args(["--to", "3.5"])),
+            ));
         }
 
         let host = source.as_ref().map(|op| op.host.clone());

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::briefing::format_keys;
 use super::calls::{build_call, is_temporary, probe_member, suggest_new_run};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Mark, V2Task};
 use crate::op::{Call, CallError, Observations, Reply};
@@ -82,11 +82,11 @@ impl Action for V2Copy {
         context: &StepContext<'_>,
         error: &CallError,
         _observations: &Observations,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         if error.symptom == Some(Symptom::KeysNotCopied) {
-            return Some("all other keys are copied. To continue without these, abandon the run".to_owned());
+            return Some(Hint::text("all other keys are copied. To continue without these, abandon the run"));
         }
         let prefix = self.prefix.iter().flat_map(|prefix| ["--prefix", prefix]);
-        suggest_new_run(context, error, &etcdops("migrate-v2").args(prefix).args(self.partial.then_some("--partial")))
+        suggest_new_run(context, error, etcdops("migrate-v2").args(prefix).args(self.partial.then_some("--partial")))
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::calls::{build_call, is_temporary, probe_member, suggest_new_run};
 use super::gate::list_other_members;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Mark, V2Task};
 use crate::op::{Call, CallError, Observations, Reply};
@@ -73,11 +73,11 @@ impl Action for V2Drop {
         context: &StepContext<'_>,
         error: &CallError,
         _observations: &Observations,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         let command = etcdops("migrate-v2").arg("--drop");
         if error.symptom == Some(Symptom::V2DataRemains) {
-            return Some(format!("{}\nthen run: {command}", start_over_hint(context.run)));
+            return Some(start_over_hint(context.run).then(command));
         }
-        suggest_new_run(context, error, &command)
+        suggest_new_run(context, error, command)
     }
 }
