@@ -1,8 +1,11 @@
 //! The events of a run. They are stored in the journal as JSON lines, and are the only input of renderers.
 
+mod stored_hint;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::base::hint::Hint;
 pub use crate::cluster::runs::summary::{Operator, RunOutcome};
 use crate::engine::plan::hooks::HookOutcome;
 use crate::engine::plan::promises::{InitialState, UnmetPromise};
@@ -178,7 +181,8 @@ pub enum CallEnd {
     Done { output: Value, already: bool },
     Failed {
         why: String,
-        hint: Option<String>,
+        #[serde(flatten, with = "stored_hint")]
+        hint: Option<Hint>,
         /// The cause lies outside the call's host, so a recovery does not avoid that host.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         external: bool,
@@ -188,7 +192,7 @@ pub enum CallEnd {
 }
 
 impl CallEnd {
-    pub fn failed(why: impl Into<String>, hint: Option<String>) -> Self {
+    pub fn failed(why: impl Into<String>, hint: Option<Hint>) -> Self {
         Self::Failed { why: why.into(), hint, external: false }
     }
 }

@@ -88,7 +88,7 @@ async fn refuse_drifted_plan(recorder: &Recorder<'_>, drift: Vec<String>) -> Run
     // Another run is the usual cause; its marker names the operator to ask.
     if let Some(other) = lock::find_other_run(recorder.plan, recorder.transport).await {
         let holder = other_run::explain_lock_error(&other, recorder).await;
-        ending = ending.causes([holder.headline]).causes(holder.causes).hints(holder.hints);
+        ending = ending.causes([holder.headline]).causes(holder.causes).hint(holder.hint);
     }
 
     record_refusal(recorder, ending.unchanged())
@@ -160,7 +160,7 @@ async fn lock_cluster(
         let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
         if let Some(run) = other_run::EarlierRun::find_on_hosts(&plan.run, &hosts, transport).await {
             let still_locked = lock::clear_markers(&plan.run, transport, &own_markers).await;
-            let ending = RunResult::new(RunOutcome::Refused, run.text).unchanged().hints([run.hint]);
+            let ending = RunResult::new(RunOutcome::Refused, run.text).unchanged().hint(run.hint);
             return Err(record_refusal(recorder, lock::report_remaining_markers(ending, plan, &still_locked, began)));
         }
     }

@@ -18,13 +18,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::base::hint::Hint;
 use crate::base::timeouts::{self, Freshness};
 use crate::cluster::observed::Symptom;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
-use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observation, Observations, Query, Reply};
+use crate::op::{Call, CallError, CallTarget, Observation, Observations, Query, Reply, check_connections_hint};
 use crate::step::{Action, Invocation, NotDone, Probe, Risk, StepContext, deferred};
 
 use self::conditions::CheckFailure;
@@ -126,7 +127,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if let CallEnd::Failed { why: reason, hint, external } = &mut end {
             if let Some(lost) = self.watchdog.explain_lost_quorum().await {
                 *reason = format!("{}\n{reason}", lost.reason);
-                *hint = Some(lost.hint);
+                let own_repair = hint.take().filter(Hint::has_repair);
+                *hint = Some(Hint::merge(own_repair.into_iter().chain([lost.hint])));
             }
             *external |= self.watchdog.has_reported_quorum_loss();
         }
@@ -275,7 +277,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 if self.call.host.as_ref() == Some(host) && error.is_final_login_failure() =>
             {
                 let reason = format!("failed to log in to {host}: {}", error.message);
-                Some(DeadEnd { reason, hint: CHECK_CONNECTIONS_HINT.to_owned() })
+                Some(DeadEnd { reason, hint: check_connections_hint() })
             }
             _ => None,
         })
@@ -297,7 +299,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if call_state.is_in_doubt() {
             return Flow::End(CallEnd::InDoubt { why: reason });
         }
-        let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
+        let hint = self.action.unknown_state_hint(observations).unwrap_or_else(check_connections_hint);
         Flow::End(CallEnd::failed(reason, Some(hint)))
     }
 

@@ -8,7 +8,6 @@ use super::store::{Store, StoredRun};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
-use crate::base::quote::quote;
 use crate::cluster::runs::summary::{RestoreRevert, RunSummary};
 use crate::engine::event::{EventKind, RunOutcome};
 use crate::op::host::Marker;
@@ -115,7 +114,7 @@ impl OtherRun {
 
         let has_ended = matches!(self.progress, RunProgress::Resumable | RunProgress::Unfinished(_));
         if has_ended && let Some(revert) = self.revert {
-            return suggest_revert(revert, abandon).line(Hint::when("or finish the restore", resume));
+            return suggest_revert(revert, abandon).or(Hint::when("finish the restore", resume));
         }
 
         match &self.progress {
@@ -125,10 +124,10 @@ impl OtherRun {
             }
             RunProgress::Running => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
             RunProgress::Finished => abandon.into(),
-            RunProgress::Resumable => Hint::from(resume).line(Hint::when("or abandon the run", abandon)),
-            RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("if it cannot be resumed", abandon)),
+            RunProgress::Resumable => Hint::from(resume).or(Hint::when("abandon the run", abandon)),
+            RunProgress::Unfinished(_) => Hint::from(resume).otherwise(Hint::when("if it cannot be resumed", abandon)),
             RunProgress::Elsewhere => {
-                Hint::when("if it is no longer running", resume).line(Hint::when("or abandon the run", abandon))
+                Hint::when("if it is no longer running", resume).or(Hint::when("abandon the run", abandon))
             }
             RunProgress::Unrecorded => Hint::when("if it is no longer running", abandon),
         }
@@ -145,17 +144,17 @@ pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
         RestoreRevert::PutBack { cluster } => {
             let put_back = etcdops("recover").args(["--put-back", "--of-cluster", &cluster.to_string()]);
             Hint::when("to go back to the data from before the restore", put_back)
-                .line(Hint::when("if no directory was renamed yet", start))
+                .otherwise(Hint::when("if no directory was renamed yet", start))
         }
         RestoreRevert::SaveOldData => {
             let save = etcdops("clean").args(["--all-hosts", "--old-data-to", TO_BACKUPS]);
             Hint::when("to go back, save the data from before the restore", save)
-                .line(Hint::when("then restore the newest of those backups", restore))
+                .line(Hint::after("then restore the newest of those backups", restore))
         }
-        RestoreRevert::RestoreOldData => Hint::when(
-            "to go back, find the backup or archive of the old data that --old-data-to has made, then run",
-            restore,
-        ),
+        RestoreRevert::RestoreOldData => {
+            Hint::text("to go back, find the backup or archive of the old data that --old-data-to has made")
+                .and_run(restore)
+        }
     }
 }
 
@@ -204,7 +203,7 @@ fn classify_progress(summary: &RunSummary) -> RunProgress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierRun {
     pub text: String,
-    pub hint: String,
+    pub hint: Hint,
 }
 
 impl EarlierRun {
@@ -215,20 +214,20 @@ impl EarlierRun {
         let state = &stored.state;
         let who = state.operator.as_ref().map_or_default(|by| format!(" by {}", by.who));
         let show = match from {
-            Some(_) => "etcdops health".to_owned(),
-            None => format!("etcdops runs show {run}"),
+            Some(_) => etcdops("health"),
+            None => etcdops("runs show").arg(run),
         };
 
-        let (how, hint) = match state.ended {
+        let (how, command) = match state.ended {
             _ if state.abandoned => ("was already started and abandoned", show),
             Some(RunOutcome::Refused) => return None,
             Some(RunOutcome::Done) => ("was already applied", show),
             _ => {
-                let from = from.map_or_default(|host| format!(" --from {}", quote(host)));
-                ("was already started and is unfinished", format!("etcdops resume {run}{from}"))
+                let from = from.into_iter().flat_map(|host| ["--from", host]);
+                ("was already started and is unfinished", etcdops("resume").arg(run).args(from))
             }
         };
-        Some(Self { text: format!("this plan {how} (run {run}{who})"), hint })
+        Some(Self { text: format!("this plan {how} (run {run}{who})"), hint: command.into() })
     }
 
     /// Searches the journal copies on these hosts, because another account or machine may have run the plan.
@@ -277,9 +276,9 @@ pub(super) async fn explain_lock_error(error: &LockError, recorder: &Recorder<'_
         LockError::HeldByOtherRun { host, marker } => {
             let other = find_lock_holder(host, marker, recorder).await;
             let ending = ending.causes([format!("That run {}.", other.describe_state())]);
-            ending.hints(other.hint().lines().map(|line| line.to_string()))
+            ending.hint(other.hint())
         }
-        LockError::Failed { hint, .. } => ending.hints([hint]),
+        LockError::Failed { hint, .. } => ending.hint(hint),
         LockError::Unreadable { .. } => ending,
     }
 }

@@ -49,7 +49,7 @@ impl Pause {
         result.is_paused = true;
         result
             .causes(self.holds.iter().map(|hold| format!("- {hold}")))
-            .hints([Hint::when("when that is done", resume).to_string()])
+            .hint(Hint::after("when that is done", resume))
             .with_abandon_hint(&plan.run)
     }
 }

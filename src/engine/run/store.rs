@@ -38,7 +38,7 @@ pub enum StoreError {
         "run {0} is in use by another process on this machine. Wait for it, or interrupt it with Ctrl-C in its terminal."
     )]
     Busy(RunId),
-    #[error("another process has continued run {0} in the meantime. Check its state: etcdops runs show {0}")]
+    #[error("another process has continued run {0} in the meantime. Check its state with `etcdops runs show {0}`")]
     JournalChanged(RunId),
 }
 

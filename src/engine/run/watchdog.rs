@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::driver::Driver;
 use super::executor::{ELECTION_WAIT, add_duration};
 use super::guard;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::CollectMap;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -41,7 +41,7 @@ pub(super) struct Dependencies {
 /// Why a wait cannot succeed.
 pub(super) struct DeadEnd {
     pub(super) reason: String,
-    pub(super) hint: String,
+    pub(super) hint: Hint,
 }
 
 /// The hosts whose failure has ended a wait of this process.
@@ -71,7 +71,7 @@ struct Failure {
     /// How long the failure must last to be certain.
     grace: Duration,
     reason: String,
-    hint: String,
+    hint: Hint,
 }
 
 /// The result of one check of the hosts.
@@ -304,7 +304,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             is_host_dead: true,
             grace: DEAD_AFTER,
             reason: format!("{host} is down or unreachable ({})", error.message),
-            hint: format!("check the power and network of {host}, then run: {}", etcdops("health")),
+            hint: Hint::text(format!("check the power and network of {host}")).and_run(etcdops("health")),
         })
     }
 

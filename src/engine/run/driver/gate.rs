@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Driver, Halt, RunResult};
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::join::join_all;
 use crate::base::timeouts::Freshness;
@@ -16,7 +17,7 @@ use crate::engine::run::executor::{find_start_hazard, release_hold};
 use crate::engine::run::left_behind::{self, Leftover};
 use crate::engine::run::state::State;
 use crate::op::{self, DataDirState, Observations, Query};
-use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
+use crate::procedures::recovery::assess::text::{EXCEEDED, plan_again_hint};
 use crate::procedures::recovery::assess::{DataMark, UpTo};
 use crate::step::Risk;
 use crate::step::actions::service_start;
@@ -109,7 +110,8 @@ impl Driver<'_, '_> {
                 if can_roll_back {
                     return Err(Halt::LossExceeded(excess));
                 }
-                let hint = format!("keep these writes: etcdops runs abandon {}, then: etcdops recover", self.plan.run);
+                let abandon = etcdops("runs abandon").arg(&self.plan.run);
+                let hint = Hint::after(Hint::when("keep these writes", abandon) + ", then", etcdops("recover"));
                 return Ok(Some(CallEnd::failed(excess.reasons.join(" "), Some(hint))));
             }
 
@@ -120,7 +122,7 @@ impl Driver<'_, '_> {
             }
 
             if self.transport.timeout_clock() >= until {
-                return Ok(Some(CallEnd::failed(reason, Some("etcdops config check".to_owned()))));
+                return Ok(Some(CallEnd::failed(reason, Some(etcdops("config check").into()))));
             }
             self.transport.pause(Duration::from_secs(1)).await;
         }
@@ -273,7 +275,9 @@ impl Driver<'_, '_> {
         causes.extend(failures);
 
         let outcome = if state.changes_began { RunOutcome::Stopped } else { RunOutcome::Refused };
-        RunResult { is_auto_abandoned: true, ..RunResult::new(outcome, EXCEEDED) }.causes(causes).hints([PLAN_AGAIN])
+        RunResult { is_auto_abandoned: true, ..RunResult::new(outcome, EXCEEDED) }
+            .causes(causes)
+            .hint(plan_again_hint())
     }
 
     /// Returns a message for each hold that could not be released.

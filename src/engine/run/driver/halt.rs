@@ -2,7 +2,7 @@
 
 use super::Driver;
 use super::gate::ExcessLoss;
-use crate::base::hint::Hint;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::hooks::HookOutcome;
@@ -63,8 +63,7 @@ pub struct RunResult {
     pub headline: String,
     /// The cause and the consequences, one line each.
     pub causes: Vec<String>,
-    /// What to do next, one line each.
-    pub hints: Vec<String>,
+    pub hint: Hint,
     /// etcdops itself is at fault.
     pub bug: bool,
     /// A promise was broken, so `causes` already describes the state of the cluster.
@@ -83,7 +82,7 @@ impl RunResult {
             outcome,
             headline: headline.into(),
             causes: Vec::new(),
-            hints: Vec::new(),
+            hint: Hint::default(),
             bug: false,
             broke_promise: false,
             is_auto_abandoned: false,
@@ -103,9 +102,8 @@ impl RunResult {
     }
 
     #[must_use]
-    pub fn hints<T: Into<String>>(mut self, hints: impl IntoIterator<Item = T>) -> Self {
-        self.hints.extend(hints.into_iter().map(Into::into));
-        self
+    pub fn hint(self, more: impl Into<Hint>) -> Self {
+        Self { hint: self.hint.line(more), ..self }
     }
 
     /// Appends "nothing was changed" to the causes.
@@ -116,18 +114,18 @@ impl RunResult {
 
     /// Adds the command that abandons the run, unless the hints already have it.
     #[must_use]
-    pub(in crate::engine::run) fn with_abandon_hint(mut self, run: &RunId) -> Self {
-        let hint = format!("or abandon the run: etcdops runs abandon {run}");
-        if !self.hints.contains(&hint) {
-            self.hints.push(hint);
-        }
-        self
+    pub(in crate::engine::run) fn with_abandon_hint(self, run: &RunId) -> Self {
+        let abandon = suggest_abandoning(run);
+        let is_known = self.hint.lines().any(|line| line == abandon);
+        if is_known { self } else { self.hint(abandon) }
     }
 
     /// All lines, as the journal records them.
     pub fn text(&self) -> String {
-        let lines = std::iter::once(&self.headline).chain(&self.causes).chain(&self.hints);
-        lines.map(String::as_str).collect::<Vec<_>>().join("\n")
+        let mut lines = vec![self.headline.clone()];
+        lines.extend_from_slice(&self.causes);
+        lines.extend(self.hint.lines().map(|line| line.to_string()));
+        lines.join("\n")
     }
 }
 
@@ -154,7 +152,8 @@ impl Driver<'_, '_> {
                 RunResult::from_journal_error(RunOutcome::InDoubt, &error)
                     .causes(["The run stopped making changes."])
                     .causes(cleanup)
-                    .hints(self.resume_hints("make the journal writable, then run"))
+                    .hint(Hint::repair("make the journal writable").and_run(self.resume_command()))
+                    .with_abandon_hint(&self.plan.run)
             }
             Halt::LossExceeded(excess) => Box::pin(self.roll_back_and_abandon(excess)).await,
             Halt::TakenOver(reason) => self.report_takeover(&reason),
@@ -188,10 +187,11 @@ impl Driver<'_, '_> {
             RunOutcome::Refused => "This process changed nothing.",
             _ => "This process stopped making changes.",
         };
-        RunResult::new(outcome, reason).causes([changes]).hints([
-            "check the cluster: etcdops health".to_owned(),
-            format!("only if no other process is running it: etcdops resume {} --from HOST", self.plan.run),
-        ])
+        let resume = self.resume_command().arg("--from").placeholder("HOST");
+        RunResult::new(outcome, reason)
+            .causes([changes])
+            .hint(Hint::when("check the cluster", etcdops("health")))
+            .hint(Hint::when("only if no other process is running it", resume))
     }
 
     /// The temporary changes that were not reverted: etcd may be down because of them until the run is resumed.
@@ -236,18 +236,21 @@ impl Driver<'_, '_> {
             RunOutcome::DoneUncleanly => self
                 .report_failure(outcome)
                 .causes(["Only the cleanup failed. All other steps are done."])
-                .hints(self.resume_hints("retry the cleanup")),
+                .hint(self.suggest_resuming("retry the cleanup")),
             RunOutcome::Failed => {
                 let failure = self.report_failure(outcome);
-                if failure.hints.iter().any(|hint| abandons_run(hint)) {
+                if abandons_run(&failure.hint) {
                     return failure;
                 }
-                failure.hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
+                failure
+                    .hint(Hint::text("fix the cause").and_run(self.resume_command()))
+                    .hint(suggest_abandoning(&self.plan.run))
+                    .hint(self.stuck_hint())
             }
-            RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hints(self.stuck_hint()),
+            RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hint(self.stuck_hint()),
             RunOutcome::Stopped => RunResult::new(outcome, "the run was interrupted")
                 .causes(self.describe_pending_releases())
-                .hints(self.resume_hints("continue with")),
+                .hint(self.suggest_resuming("continue with")),
             RunOutcome::Refused if self.recorder.with_state(|state| state.stopping) => {
                 RunResult::new(outcome, "the run was interrupted before its first change").unchanged()
             }
@@ -255,9 +258,12 @@ impl Driver<'_, '_> {
         }
     }
 
-    fn resume_hints(&self, condition: &str) -> [String; 2] {
-        let run = &self.plan.run;
-        [format!("{condition}: etcdops resume {run}"), format!("or abandon the run: etcdops runs abandon {run}")]
+    fn resume_command(&self) -> Command {
+        etcdops("resume").arg(&self.plan.run)
+    }
+
+    fn suggest_resuming(&self, purpose: &str) -> Hint {
+        Hint::when(purpose, self.resume_command()).line(suggest_abandoning(&self.plan.run))
     }
 
     /// The calls that failed or are in doubt, in the order of the plan, each with its cause and its own hint.
@@ -300,7 +306,7 @@ impl Driver<'_, '_> {
         ending
             .causes(describe_broken_promises(self.outage.take().as_slice()))
             .causes(self.describe_failures(others))
-            .hints(collect_hints(&failures))
+            .hint(collect_hints(&failures))
     }
 
     fn report_failed_hook(&self, outcome: RunOutcome) -> Option<RunResult> {
@@ -317,14 +323,17 @@ impl Driver<'_, '_> {
         broken: &[UnmetPromise],
         failures: &[FailedCall<'_>],
     ) -> RunResult {
-        let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
+        let mut health = etcdops("health");
+        if broken.iter().any(|one| one.promise == Promise::Data) {
+            health = health.arg("--deep");
+        }
 
         let mut ending = RunResult::new(outcome, "the cluster is not as the plan promised");
         ending.broke_promise = true;
         ending
             .causes(describe_broken_promises(broken))
             .causes(self.describe_failures(failures))
-            .hints([format!("find the cause: etcdops health{flags}")])
+            .hint(Hint::when("find the cause", health))
     }
 
     fn describe_failures(&self, failures: &[FailedCall<'_>]) -> Vec<String> {
@@ -335,18 +344,17 @@ impl Driver<'_, '_> {
         let failures = self.failed_calls();
         RunResult::new(RunOutcome::InDoubt, headline)
             .causes(self.describe_failures(&failures))
-            .hints(collect_hints(&failures))
-            .hints([format!("review the run: etcdops runs show {}", self.plan.run)])
-            .hints(self.resume_hints("check the step and continue"))
+            .hint(collect_hints(&failures))
+            .hint(Hint::when("review the run", etcdops("runs show").arg(&self.plan.run)))
+            .hint(self.suggest_resuming("check the step and continue"))
     }
 
     /// The runbook's advice for the first failed step, unless another host is at fault.
-    fn stuck_hint(&self) -> Option<String> {
-        let failed_step = self.plan.steps.iter().find(|step| self.has_step_failed(step))?;
-        if self.failed_hosts.are_unrelated_to(failed_step) {
-            return None;
-        }
-        failed_step.if_stuck.clone()
+    fn stuck_hint(&self) -> Hint {
+        let failed_step = self.plan.steps.iter().find(|step| self.has_step_failed(step));
+        let related_step = failed_step.filter(|step| !self.failed_hosts.are_unrelated_to(step));
+        let advice = related_step.and_then(|step| step.if_stuck.as_deref());
+        Hint::default().or_at_own_risk(advice.map_or_default(Hint::from_runbook))
     }
 
     fn has_step_failed(&self, step: &PlannedStep) -> bool {
@@ -358,7 +366,7 @@ impl Driver<'_, '_> {
 struct FailedCall<'p> {
     call: &'p PlannedCall,
     reason: Option<String>,
-    hint: Option<String>,
+    hint: Option<Hint>,
     in_doubt: bool,
     /// The call would have changed something, and failed before it was made.
     is_unattempted_change: bool,
@@ -378,7 +386,7 @@ impl<'p> FailedCall<'p> {
         Some(Self {
             call,
             reason: reason.map(|text| plan.replace_member_ids(text)),
-            hint: hint.map(|text| plan.replace_member_ids(text)),
+            hint: hint.map(|hint| hint.map_words(|text| plan.replace_member_ids(text))),
             in_doubt: recorded.is_in_doubt(),
             is_unattempted_change: step.risk > Risk::ReadOnly && recorded.last_attempt() == 0,
         })
@@ -412,19 +420,16 @@ fn describe_broken_promises(broken: &[UnmetPromise]) -> Vec<String> {
 }
 
 /// Whether the first thing that a hint says to run is `runs abandon`, so that a resume is pointless.
-fn abandons_run(hint: &str) -> bool {
-    Hint::parse(hint).steps().next().is_some_and(|command| command.starts_with(&["runs", "abandon"]))
+fn abandons_run(hint: &Hint) -> bool {
+    hint.steps().next().is_some_and(|command| command.starts_with(&["runs", "abandon"]))
 }
 
-/// The hints of these calls, without duplicates.
-fn collect_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
-    let mut hints: Vec<String> = Vec::new();
-    for hint in failures.iter().filter_map(|failure| failure.hint.as_ref()) {
-        if !hints.contains(hint) {
-            hints.push(hint.clone());
-        }
-    }
-    hints
+fn suggest_abandoning(run: &RunId) -> Hint {
+    Hint::default().or(Hint::when("abandon the run", etcdops("runs abandon").arg(run)))
+}
+
+fn collect_hints(failures: &[FailedCall<'_>]) -> Hint {
+    Hint::merge(failures.iter().filter_map(|failure| failure.hint.clone()))
 }
 
 /// For example, `start etcd on etcd-2`. The host cannot follow a description of several clauses, so the action's brief

@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::Driver;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::event::CallEnd;
 use crate::engine::plan::starts::Starts;
 use crate::engine::plan::types::PlannedStep;
@@ -32,7 +33,7 @@ impl Driver<'_, '_> {
 
         let hazard = self.evaluate(|observations| self.find_hazard(&hosts, &starts, observations)).await?;
         let Explanation { saw, hint } = hazard.explain();
-        let hint = format!("etcdops runs abandon {}\n{hint}", self.plan.run);
+        let hint = Hint::from(etcdops("runs abandon").arg(&self.plan.run)).line(hint);
         Some(CallEnd::failed(format!("a safety check failed before this step: {saw}"), Some(hint)))
     }
 

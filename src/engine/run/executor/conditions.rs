@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::CallExecutor;
 use super::wait::WaitTracker;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::event::CallEnd;
 use crate::engine::registry;
 use crate::engine::run::driver::Halt;
@@ -26,7 +27,7 @@ type Verdicts = Result<Vec<String>, CheckFailure>;
 /// A failed guard or expectation.
 pub(super) struct CheckFailure {
     pub(super) message: String,
-    pub(super) hint: Option<String>,
+    pub(super) hint: Option<Hint>,
 }
 
 impl From<String> for CheckFailure {
@@ -112,7 +113,7 @@ impl CallExecutor<'_, '_, '_> {
         let broken = self.driver.detect_wrong_cluster(self.step, observed)?;
 
         let reason = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
-        let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
+        let hint = Hint::when("check which data directory etcd uses there", etcdops("config check"));
         Some(CallEnd::failed(reason, Some(hint)))
     }
 

@@ -64,7 +64,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
 
         let concerns = guard.guarded.concerns(report, &report.links, &now);
         let concern = concerns.into_iter().find(|concern| self.is_blocking(concern))?;
-        let hint = (!concern.hint.is_empty()).then(|| concern.hint.to_string());
+        let hint = Some(concern.hint).filter(|hint| !hint.is_empty());
         Some(CheckFailure { message: concern.text, hint })
     }
 

@@ -9,6 +9,7 @@ use super::CallExecutor;
 use super::conditions::{CheckFailure, Conditions};
 use super::findings::HealthGuard;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{CallEnd, EventKind};
@@ -229,7 +230,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
             if self.driver.transport.timeout_clock() >= until {
                 return Ok(CallEnd::Failed {
                     why: format!("etcd on {} started, but {reason}", self.target_name()),
-                    hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),
+                    hint: Some(Hint::when("do not start another member until you know the cause", etcdops("health"))),
                     external: is_silent,
                 });
             }
@@ -269,7 +270,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
 
         Some(CheckFailure {
             message: blocker.to_string(),
-            hint: Some(format!("on {}: {}", self.target_name(), blocker.remedy)),
+            hint: Some(Hint::repair(format!("on {}: {}", self.target_name(), blocker.remedy))),
         })
     }
 
@@ -458,6 +459,6 @@ impl<'d> CallExecutor<'d, '_, '_> {
 pub(super) fn to_guard_failure(refusal: CheckFailure) -> CallEnd {
     CallEnd::failed(
         format!("a safety check failed before this step: {}", refusal.message),
-        refusal.hint.or_else(|| Some("etcdops health".to_owned())),
+        refusal.hint.or_else(|| Some(etcdops("health").into())),
     )
 }

@@ -2,7 +2,7 @@
 
 use super::{CallExecutor, MAX_POLL_INTERVAL};
 use crate::base::duration::Span;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::model::Model;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::run::driver::Halt;
@@ -81,7 +81,7 @@ impl CallExecutor<'_, '_, '_> {
             Ok(()) => to_failure(reason),
             Err(error) => CallEnd::failed(
                 format!("{reason} Configuration management is still frozen: {error}"),
-                Some(format!("to thaw it: etcdops start {}", quote(&host))),
+                Some(Hint::when("to thaw it", etcdops("start").arg(&host))),
             ),
         })
     }
@@ -214,5 +214,5 @@ pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Obser
 }
 
 fn to_failure(reason: String) -> CallEnd {
-    CallEnd::failed(reason, Some("find the cause: etcdops health".to_owned()))
+    CallEnd::failed(reason, Some(Hint::when("find the cause", etcdops("health"))))
 }

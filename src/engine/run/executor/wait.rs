@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::conditions::{CheckFailure, Conditions};
 use super::{CallExecutor, add_duration};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::run::watchdog::{DeadEnd, Dependencies};
@@ -77,7 +78,7 @@ impl WaitFailure {
             Some(obstacle) => format!("{saw}. {}", obstacle.text),
             None => saw.to_owned(),
         };
-        let hint = obstacle.map_or_else(|| "etcdops health".to_owned(), |obstacle| obstacle.hint.clone());
+        let hint = obstacle.map_or_else(|| etcdops("health").into(), |obstacle| obstacle.hint.clone());
         CheckFailure { message: format!("{ended} until {goal}: {reason}"), hint: Some(hint) }
     }
 }

@@ -1,6 +1,7 @@
 //! Compares the observed cluster with the plan's promises. It does no I/O and does not diagnose causes.
 
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
 use crate::cluster::member::Id;
@@ -434,7 +435,8 @@ impl<'p> ExpectedState<'p> {
             if self.is_new_difference(comparison) {
                 return Some(Issue::broken(Promise::Data, DIAL_GRACE, format!("{differ}.")));
             }
-            let older = format!("{differ}, probably since before the run. To compare them: etcdops health --deep");
+            let compare = etcdops("health").arg("--deep");
+            let older = format!("{differ}, probably since before the run. To compare them: {compare}");
             return Some(Issue::unverified(Promise::Data, RETRY_GRACE, older));
         }
 

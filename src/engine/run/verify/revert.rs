@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::judge::{self, ExpectedState, Issue, NOSPACE};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::engine::event::EventKind;
 use crate::engine::plan::promises::Promise;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
@@ -58,7 +59,7 @@ impl Driver<'_, '_> {
             let text = if self.disarm(host).await {
                 "The cluster accepts writes again.".to_owned()
             } else {
-                "The cluster may still refuse writes. To check: etcdops alarms".to_owned()
+                format!("The cluster may still refuse writes. To check: {}", etcdops("alarms"))
             };
             self.recorder.record(EventKind::Message { text })?;
         }
