@@ -169,7 +169,7 @@ impl Failure {
 
     #[must_use]
     pub fn hint(mut self, hint: impl Into<Hint>) -> Self {
-        self.hint = Some(hint.into().with_parsed_prose());
+        self.hint = Some(hint.into());
         self
     }
 
@@ -193,11 +193,10 @@ impl Failure {
             return;
         }
 
-        let hint = self.hint_text();
         let view = ErrorView {
             what: &self.message,
             causes: &self.causes,
-            hint: hint.as_deref(),
+            hint: self.hint.as_ref(),
             exhibit: self.snippet.as_deref(),
         };
         match self.exit {

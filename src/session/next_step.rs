@@ -1,14 +1,14 @@
 //! Chooses the one next step after a failure, a refusal or a bad `health`.
 //!
 //! The candidates are the steps of a hint, in its order. A command qualifies only if its plan would pass. If the plan is
-//! refused, the repair that the refusal names takes its place.
+//! refused, the repair that the refusal names takes its place. The command is then printed only behind that repair.
 
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 
 use super::{Context, Exit, Failure, signals};
-use crate::base::hint::{Command, Hint, NextStep};
+use crate::base::hint::{Command, Hint, NextStep, etcdops};
 use crate::base::timeouts;
 use crate::ui::Format;
 
@@ -17,6 +17,10 @@ const TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(15);
 
 /// Refusals can refer to each other, and each plan queries the cluster.
 const MAX_TRIALS: usize = 3;
+
+/// The commands whose job one of the options of `recover` can do instead.
+const MEMBER_REPAIRS: [&str; 7] =
+    ["start", "restart", "add-member", "promote-member", "remove-member", "replace-member", "recover"];
 
 /// Plans a command line without output, questions or changes.
 pub type TryCommand = for<'a> fn(&'a Context, Vec<String>) -> LocalBoxFuture<'a, Trial>;
@@ -67,6 +71,9 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
     let mut refused: Vec<RefusedCommand> = Vec::new();
 
     while refused.len() < MAX_TRIALS {
+        if !refused.is_empty() && candidates.needs_decision() {
+            break;
+        }
         let NextStep { step, alternatives } = candidates.split_next_step();
         let Some(command) = step.command_to_run_now() else { break };
         let Trial::Refused(refusal) = try_command(context, command, deadline).await else { break };
@@ -77,11 +84,51 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
     }
 
     let Some(first) = refused.first() else { return candidates };
-    let reason = first.describe();
-    if candidates.is_empty() || candidates.starts_with_alternative() || refused.len() == MAX_TRIALS {
-        return reason.line(Hint::when("Fix that, then run", first.command.clone()));
+    let advice = drop_refused_commands(&candidates, &refused);
+    let (step, alternatives) = if advice.needs_decision() {
+        (Hint::default(), advice)
+    } else {
+        let NextStep { step, alternatives } = advice.split_next_step();
+        (step, alternatives)
+    };
+
+    let is_dead_end = !step.has_repair() && step.steps().next().is_none();
+    let way_out = if is_dead_end { suggest_recovery_options(context, &first.command) } else { Hint::default() };
+    first.describe().line(step).line(way_out).line(alternatives)
+}
+
+/// The advice without the refused commands, unless a repair or another change comes before them.
+fn drop_refused_commands(advice: &Hint, refused: &[RefusedCommand]) -> Hint {
+    let is_refused = |command: &Command| refused.iter().any(|earlier| is_same(&earlier.command, command));
+    let mut kept = Hint::default();
+    let mut is_repaired = false;
+
+    for line in advice.lines() {
+        if line.is_alternative() {
+            is_repaired = false;
+        }
+        is_repaired |= line.has_repair();
+
+        if is_repaired || !line.steps().any(is_refused) {
+            is_repaired |= line.steps().any(|command| !command.is_diagnostic());
+            kept = kept.line(line);
+        } else if !line.is_alternative() {
+            kept = kept.line(line.repair_before_command().unwrap_or_default());
+        }
     }
-    reason.line(candidates)
+    kept
+}
+
+fn suggest_recovery_options(context: &Context, refused: &Command) -> Hint {
+    let menu = etcdops("recover");
+    if context.global.command == menu.name() || is_same(refused, &menu) || !MEMBER_REPAIRS.contains(&refused.name()) {
+        return Hint::default();
+    }
+    Hint::when("To choose another option", menu)
+}
+
+fn is_same(one: &Command, other: &Command) -> bool {
+    one.name_and_args() == other.name_and_args()
 }
 
 /// The refusal of this command's plan, if the plan is refused within `timeout`.
@@ -101,12 +148,12 @@ pub(crate) fn strip_goal(message: &str) -> &str {
 /// The advice of a refusal, without the commands that would lead in a circle.
 fn list_repairs(context: &Context, refusal: &Failure, refused: &[RefusedCommand], untried: &Hint) -> Hint {
     let is_circular = |command: &Command| {
-        let is_same = |other: &Command| other.name_and_args() == command.name_and_args();
         let is_current_command = command.name_and_args() == [context.global.command.as_str()];
-        is_current_command || refused.iter().any(|earlier| is_same(&earlier.command)) || untried.commands().any(is_same)
+        let mut known = refused.iter().map(|earlier| &earlier.command).chain(untried.commands());
+        is_current_command || known.any(|other| is_same(other, command))
     };
 
-    let advice = refusal.hint.iter().flat_map(Hint::lines).take_while(|line| !line.starts_with_alternative());
+    let advice = refusal.hint.iter().flat_map(Hint::lines).take_while(|line| !line.needs_decision());
     advice.filter(|line| !line.command_to_run_now().is_some_and(is_circular)).collect()
 }
 

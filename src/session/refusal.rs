@@ -2,6 +2,7 @@
 
 use super::act_options::ActOptions;
 use super::{Exit, Failure};
+use crate::base::hint::Hint;
 use crate::base::suggest::{closest_host, closest_match};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
@@ -50,13 +51,12 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
     failure.findings.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
 
-    let hints = shown.iter().filter_map(|refusal| refusal.hint.as_deref());
-    let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
+    let mut hint = Hint::merge(shown.iter().filter_map(|refusal| refusal.hint.clone()));
     let flags = deduplicate(shown.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
     if !flags.is_empty() {
-        hints.push(format!("to override at your own risk, add: {}", flags.join(" ")));
+        hint = hint.or_at_own_risk(format!("to override at your own risk, add: {}", flags.join(" ")));
     }
-    failure.maybe_hint((!hints.is_empty()).then(|| hints.join("\n")))
+    failure.maybe_hint(Some(hint).filter(|hint| !hint.is_empty()))
 }
 
 /// A single reason is the message. Several reasons are listed below it.
@@ -158,7 +158,7 @@ mod tests {
 
     fn refusal(reason: &str, hint: Option<&str>) -> Refusal {
         Refusal {
-            hint: hint.map(str::to_owned),
+            hint: hint.map(Hint::text),
             accept: Some("disk".to_owned()),
             detail: Box::new(RefusalDetail { title: "Restart a".to_owned(), ..RefusalDetail::default() }),
             ..Refusal::at("each[a]/restart", reason)

@@ -175,5 +175,5 @@ pub(crate) fn locate_inactive_run(run: &KnownRun) -> Result<RunLocation, Failure
     }
     Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.describe_state()))
         .cause("nothing was changed")
-        .hint(other.hint().to_string()))
+        .hint(other.hint()))
 }

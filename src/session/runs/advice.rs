@@ -6,11 +6,9 @@ use crate::engine::event::{EventKind, Outcome};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::run::store::StoredRun;
 use crate::session::Failure;
-use crate::step::explain::REMEDY_SEPARATOR;
 
 /// Puts the best step first in the hint of a run that has just ended.
 pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
-    let failure = move_remedies_to_hint(failure);
     let run = OtherRun::from_stored(stored);
     if run.revert.is_some() {
         return failure.cause("The restore is not finished. `resume` would continue it.").hint(run.hint());
@@ -25,8 +23,8 @@ pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
     // Another command does what the run cannot, such as replacing a corrupt member.
     let first = repairs.command_to_run_now();
     let is_locked = matches!(run.progress, RunProgress::Unfinished(_));
-    if !is_locked && first.is_some_and(|command| !is_diagnostic(command)) {
-        return failure.hint(repairs.line(commands.into_alternative()));
+    if !is_locked && first.is_some_and(|command| !command.is_diagnostic()) {
+        return failure.hint(repairs.or(commands));
     }
 
     if has_failed_twice(stored) {
@@ -37,28 +35,11 @@ pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
     if !stored.state.broken_promises.is_empty() || first.is_some_and(|command| command.name() == "logs") {
         let search: Hint = repairs.lines().take(1).collect();
         let others: Hint = commands.lines().skip(1).chain(repairs.lines().skip(1)).collect();
-        let resume = Hint::when("fix the cause, then run", resume);
-        return failure.hint(search.line(resume).line(others.into_alternative()));
+        let resume = Hint::text("fix the cause").and_run(resume);
+        return failure.hint(search.line(resume).or(others));
     }
 
     failure.hint(put_repairs_first(&repairs, &commands))
-}
-
-/// A failed start has its advice in its error, once for each host.
-fn move_remedies_to_hint(mut failure: Failure) -> Failure {
-    let mut remedies = Hint::default();
-    for text in std::iter::once(&mut failure.message).chain(&mut failure.causes) {
-        if let Some((cause, remedy)) = text.split_once(REMEDY_SEPARATOR) {
-            remedies = remedies.line(Hint::parse(remedy));
-            *text = cause.to_owned();
-        }
-    }
-
-    if remedies.is_empty() {
-        return failure;
-    }
-    let hint = remedies.line(failure.hint.take().unwrap_or_default());
-    failure.hint(hint)
 }
 
 /// The lines of the advice for a fault, by what they need.
@@ -72,11 +53,13 @@ impl SortedAdvice {
     fn new(advice: &Hint) -> Self {
         let mut usable: Vec<Hint> = Vec::new();
         let mut others = Hint::default();
+        let mut is_in_alternative = false;
 
         for line in advice.lines() {
-            let repair = if line.starts_with_alternative() {
+            is_in_alternative |= line.is_alternative();
+            let repair = if is_in_alternative {
                 None
-            } else if needs_lock(&line) || line.commands().any(is_diagnostic) {
+            } else if needs_lock(&line) || line.commands().any(Command::is_diagnostic) {
                 line.repair_before_command()
             } else {
                 Some(line.clone())
@@ -100,11 +83,11 @@ pub(super) fn put_repairs_first(repairs: &Hint, run_commands: &Hint) -> Hint {
 
     let advice = match resume.filter(|command| command.name() == "resume") {
         Some(resume) if !usable.is_empty() => {
-            usable.line(Hint::when("then run", resume)).line(run_commands.lines().skip(1).collect::<Hint>())
+            usable.line(Hint::after("then run", resume)).line(run_commands.lines().skip(1).collect::<Hint>())
         }
         _ => usable.line(run_commands.clone()),
     };
-    advice.line(others.into_alternative())
+    advice.or(others)
 }
 
 /// Advice to resume would now go in a circle.
@@ -117,7 +100,7 @@ fn advise_after_second_failure(stored: &StoredRun, repairs: &Hint, commands: &Hi
     usable
         .line("this step has failed before, so repeat this command only after a repair")
         .line(Hint::when("if the cause cannot be fixed", abandon))
-        .line(others.into_alternative())
+        .or(others)
 }
 
 fn has_failed_twice(stored: &StoredRun) -> bool {
@@ -131,18 +114,13 @@ fn has_failed_twice(stored: &StoredRun) -> bool {
     is_still_failed && failed_steps.any(|earlier| Some(earlier) == last)
 }
 
-fn is_diagnostic(command: &Command) -> bool {
-    let names: [&[&str]; 5] = [&["health"], &["logs"], &["config"], &["members"], &["runs", "show"]];
-    names.iter().any(|words| command.starts_with(words))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn merge(repairs: &str) -> String {
-        let commands = Hint::parse("etcdops resume k3f9\nor abandon the run: etcdops runs abandon k3f9");
-        put_repairs_first(&Hint::parse(repairs), &commands).split_next_step().step.to_string()
+        let commands = Hint::from_runbook("etcdops resume k3f9\nor abandon the run: etcdops runs abandon k3f9");
+        put_repairs_first(&Hint::from_runbook(repairs), &commands).split_next_step().step.to_string()
     }
 
     #[test]

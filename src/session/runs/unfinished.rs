@@ -165,7 +165,7 @@ impl MarkedRun {
     fn advise(&self, health: &Health, evidence: &Evidence) -> Hint {
         let mut hint = self.other.hint();
         if self.is_failed_recovery {
-            hint = hint.line(Hint::when("or plan again from the present state", etcdops("recover")));
+            hint = hint.or(Hint::when("plan again from the present state", etcdops("recover")));
         }
 
         let is_waiting = matches!(self.other.progress, RunProgress::Unfinished(_));
@@ -179,7 +179,7 @@ impl MarkedRun {
 fn add_repairs(hint: &Hint, run: &RunSummary, health: &Health, evidence: &Evidence) -> Hint {
     let missing: Vec<&String> = run.needed_hosts.iter().filter(|host| is_host_down(evidence, host)).collect();
     if !missing.is_empty() {
-        return Hint::text(format!("Bring {} back first.", and_list(&missing))).line(hint.clone());
+        return Hint::repair(format!("Bring {} back first.", and_list(&missing))).line(hint.clone());
     }
 
     match find_repair(run, health, evidence) {
@@ -212,7 +212,7 @@ fn mark_symptoms(health: &mut Health, run: &RunSummary, evidence: &Evidence) -> 
 }
 
 fn suggest_check_after(run: &RunId) -> Hint {
-    Hint::when(format!("once run {run} has finished"), etcdops("health"))
+    Hint::after(format!("once run {run} has finished"), etcdops("health"))
 }
 
 /// The members that serve so far are not the cluster that the operator has asked for.
@@ -276,7 +276,7 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], policy: LockPolicy) -> Re
         .cause(format!("{}, started by {} at {}", marker.doing, marker.who, marker.since))
         .cause(format!("That run {}.", other.describe_state()))
         .cause("nothing was changed")
-        .hint(other.hint().to_string()))
+        .hint(other.hint()))
 }
 
 /// Reports the newest stopped run, unless it is already in `marked`. It blocks nothing, so it comes first only among
@@ -296,7 +296,7 @@ pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs:
     let Some(severity) = worst_symptom else {
         // A resume would fail at the same fault. Without a lock, the command for that fault can run first.
         if !is_locked && let Some(repair) = find_repair(summary, health, evidence) {
-            problem.hint = repair.line(problem.hint.into_alternative());
+            problem.hint = repair.or(problem.hint);
         }
         if known.is_none() {
             health.add(vec![problem]);
