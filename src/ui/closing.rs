@@ -7,6 +7,7 @@ use super::Ui;
 use super::step_output::{self, Backup};
 use super::text::{self, escape_controls};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{Event, EventKind};
@@ -130,7 +131,7 @@ fn suggest_runs_show(plan: &Plan) -> String {
         peer_urls(end) != peer_urls(&plan.baseline.model) || end.voter_count() != plan.baseline.model.voter_count()
     });
     let what = if has_records && has_moved { "Details, DNS records and firewall rules" } else { "Details" };
-    format!("{what}: etcdops runs show {}", plan.run)
+    format!("{what}: {}", etcdops("runs show").arg(&plan.run))
 }
 
 /// The time from the last confirmation to the last event.

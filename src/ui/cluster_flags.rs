@@ -1,7 +1,9 @@
 //! Adapts suggested commands to the selected cluster. They get the flags that selected it, without which they would use
 //! another cluster. A command that this cluster would refuse is replaced.
 
+use super::program_path::replace_name;
 use crate::base::hint::{Command, Hint};
+use crate::base::quote::join;
 use crate::cluster::statefulset;
 use crate::engine::plan::types::Plan;
 use crate::step::Effects;
@@ -27,7 +29,8 @@ impl ClusterFlags {
 
     /// The hint as it applies to this cluster.
     pub fn adapt(&self, hint: &Hint) -> Hint {
-        let hint = self.add_flags(&hint.with_parsed_prose());
+        let with_flags = |command: &Command| command.with_global_flags(self.select_flags_for(&command.name_and_args()));
+        let hint = hint.map(|text| self.add_to_text(text), with_flags);
         if !self.is_statefulset {
             return hint;
         }
@@ -46,18 +49,17 @@ impl ClusterFlags {
 
     /// A message with the flags in each of its commands. No line is dropped, because a message states facts.
     pub fn add_to_text(&self, text: &str) -> String {
-        self.add_flags(&Hint::parse(text)).to_string()
+        replace_name(text, |words| {
+            let flags = self.select_flags_for(words).iter().map(String::as_str);
+            let has_flags = words[0].starts_with("--");
+            join(std::iter::once("etcdops").chain(flags.filter(|_| !has_flags)))
+        })
     }
 
     /// A line of a run's log. It is left alone if it may quote an operator's script, or the output of one.
     pub fn add_to_log(&self, plan: &Plan, text: &str) -> String {
         let is_script = |effects: &Effects| effects.script().is_some();
         if !plan.is_built_in() && plan.has_effect(is_script) { text.to_owned() } else { self.add_to_text(text) }
-    }
-
-    fn add_flags(&self, hint: &Hint) -> Hint {
-        let with_flags = |command: &Command| command.with_global_flags(self.select_flags_for(&command.name_and_args()));
-        hint.map(str::to_owned, with_flags)
     }
 
     /// The flags that the command with these words needs. A command is about a cluster unless it is listed here.
@@ -121,7 +123,7 @@ mod tests {
             ("run `etcdops health`.", "run `etcdops --cluster b health`."),
             ("etcdops resume k3f9, or etcdops runs abandon k3f9", "etcdops resume k3f9, or etcdops runs abandon k3f9"),
             ("etcdops runbooks list", "etcdops runbooks list"),
-            ("No known etcdops run did that.", "No known etcdops run did that."),
+            ("No run of etcdops did that.", "No run of etcdops did that."),
         ] {
             assert_eq!(flags(&[]).of_cluster("b").add_to_text(text), expected);
             assert_eq!(flags(&[]).add_to_text(text), text);
@@ -132,7 +134,7 @@ mod tests {
     fn a_statefulset_gets_the_manual_instead_of_commands_for_hosts() {
         let flags = ClusterFlags { is_statefulset: true, ..flags(&[]) }.of_cluster("b");
         let text = "check it: etcdops certs list\ncopy it: etcdops backup --offline HOST\nor: etcdops certs renew";
-        let hint = Hint::text(text).line(etcdops("recover").arg("--full")).line(etcdops("backup"));
+        let hint = Hint::from_runbook(text).line(etcdops("recover").arg("--full")).line(etcdops("backup"));
 
         let expected = format!(
             "check it: etcdops --cluster b certs list\netcdops --cluster b backup\n{}",
@@ -145,7 +147,8 @@ mod tests {
     #[test]
     fn a_statefulset_gets_the_printed_procedures() {
         let flags = ClusterFlags { is_statefulset: true, ..flags(&[]) };
-        let hint = Hint::text("Next: etcdops replace-member db-1.\netcdops recover --full").line(etcdops("recover"));
+        let hint =
+            Hint::from_runbook("Next: etcdops replace-member db-1.\netcdops recover --full").line(etcdops("recover"));
 
         let expected = "Next: etcdops replace-member db-1 --manual.\netcdops recover --manual";
         assert_eq!(flags.adapt(&flags.adapt(&hint)).to_string(), expected);

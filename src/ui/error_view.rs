@@ -1,14 +1,14 @@
 //! An error for people: the attempt and its place, the response, its meaning, the next command.
 
 use super::{SCREEN_LINES, Ui, text};
-use crate::base::hint::{Hint, NextStep};
+use crate::base::hint::{Hint, NextStep, etcdops};
 
 /// The parts of an error, outermost first.
 #[derive(Clone, Copy, Debug)]
 pub struct ErrorView<'a> {
     pub what: &'a str,
     pub causes: &'a [String],
-    pub hint: Option<&'a str>,
+    pub hint: Option<&'a Hint>,
     pub exhibit: Option<&'a str>,
 }
 
@@ -69,12 +69,12 @@ impl Ui {
             return self.error(view);
         }
 
-        let hint = view.hint.map(|hint| self.cluster_flags().adapt(&Hint::parse(hint)));
+        let hint = view.hint.map(|hint| self.cluster_flags().adapt(hint));
         let NextStep { step, alternatives } = hint.unwrap_or_default().split_next_step();
-        let step = (!step.is_empty()).then(|| step.to_string());
+        let hint = Some(&step).filter(|step| !step.is_empty());
 
         let paint = self.paint_stderr();
-        let mut wrapped = self.wrap_error(&paint.red("error:"), ErrorView { hint: step.as_deref(), ..view });
+        let mut wrapped = self.wrap_error(&paint.red("error:"), ErrorView { hint, ..view });
         if !alternatives.is_empty() || wrapped.count_lines() > SCREEN_LINES {
             wrapped.tail.push(paint.dim(details.describe()));
         }
@@ -105,12 +105,12 @@ impl Ui {
     /// Reports a bug in etcdops itself.
     pub fn report_bug(&self, what: &str) {
         let version = env!("CARGO_PKG_VERSION");
+        let hint = Hint::text("run the command again with -vv and report the output")
+            .line(Hint::when("to find interrupted runs", etcdops("runs list")));
         self.error(ErrorView {
             what: &format!("this is a bug in etcdops {version}: {what}"),
             causes: &[],
-            hint: Some(
-                "run the command again with -vv and report the output\nto find interrupted runs: etcdops runs list",
-            ),
+            hint: Some(&hint),
             exhibit: None,
         });
     }
@@ -121,14 +121,15 @@ mod tests {
     use crate::ui::screen::Screen;
     use crate::ui::{OutputOptions, Ui};
 
-    use super::{Details, ErrorView};
+    use super::{Details, ErrorView, Hint, etcdops};
 
     fn print_refusal(verbose: u8) -> String {
         let (ui, captured) = Ui::captured(OutputOptions { verbose, ..OutputOptions::default() }, Screen::plain(80));
         let mut causes: Vec<String> = (1..=40).map(|number| format!("- host-{number} is full")).collect();
         causes.push("nothing was changed".to_owned());
-        let hint = Some("etcdops clean host-1\nor abandon it: etcdops recover --without host-1");
-        let view = ErrorView { what: "cannot recover", causes: &causes, hint, exhibit: None };
+        let abandon = Hint::when("abandon it", etcdops("recover").args(["--without", "host-1"]));
+        let hint = Hint::from(etcdops("clean").arg("host-1")).or(abandon);
+        let view = ErrorView { what: "cannot recover", causes: &causes, hint: Some(&hint), exhibit: None };
 
         ui.error_with_next_step(view, Details::InVerboseOutput);
         captured.stderr()
@@ -159,7 +160,7 @@ hint: etcdops clean host-1
         ui.error(ErrorView {
             what: "cannot stop unit etcd on tools-k8s-etcd-01.tools.eqiad.wmflabs",
             causes: &["sudo: a password is required".to_owned()],
-            hint: Some("`-K` asks for the sudo password"),
+            hint: Some(&Hint::text("`-K` asks for the sudo password")),
             exhibit: None,
         });
         assert_eq!(

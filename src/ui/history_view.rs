@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::table::{Column, Table};
 use super::{Ui, text};
 use crate::base::clock::rfc3339;
-use crate::base::hint::Command;
+use crate::base::hint::{Command, Hint};
 use crate::base::humanize::{and_list, format_count, format_thousands};
 use crate::base::printable::{escape_invalid_utf8, escape_key};
 use crate::procedures::keys::command::{RevertFlags, revert, selecting};
@@ -53,7 +53,7 @@ impl HistoryView<'_> {
             ui.info(&format!("\nThe history before revision {oldest} has been compacted."));
         }
         if let Some(older) = self.older {
-            ui.hint(&format!("for earlier changes: {}", self.build_search_command(older, &[])));
+            ui.hint(Hint::when("for earlier changes", self.build_search_command(older, &[])));
         }
     }
 
@@ -67,7 +67,7 @@ impl HistoryView<'_> {
         };
         ui.data(&format!("{key} did not exist between revisions {oldest} and {newest}."));
         for key in similar {
-            ui.hint(&format!("did you mean `{}`?", escape_key(key)));
+            ui.hint(format!("did you mean `{}`?", escape_key(key)));
         }
     }
 
@@ -100,7 +100,7 @@ impl HistoryView<'_> {
         if !parts.is_empty() {
             ui.info(&format!("\nNot shown: {}.", and_list(&parts)));
             let flags: &[&str] = if omitted > 0 { &["--rows", "100"] } else { &["--all"] };
-            ui.hint(&format!("to list more: {}", self.build_search_command(self.backup, flags)));
+            ui.hint(Hint::when("to list more", self.build_search_command(self.backup, flags)));
         }
     }
 

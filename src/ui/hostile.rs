@@ -318,7 +318,7 @@ fn questions_and_messages_escape_hostile_names() {
 
     let (ui, captured) = capture_ui(80);
     let causes = [NAME.to_owned()];
-    ui.error(ErrorView { what: NAME, causes: &causes, hint: Some(NAME), exhibit: None });
+    ui.error(ErrorView { what: NAME, causes: &causes, hint: Some(&NAME.into()), exhibit: None });
     ui.warn(NAME);
     ui.hint(NAME);
     ui.set_status(Some("\x1b[5mwaits \u{202e}"));

@@ -9,18 +9,22 @@ const NAME: &str = "etcdops ";
 
 /// The text with `path` at the start of each etcdops command.
 pub(super) fn substitute_in_commands(text: &str, path: &str) -> String {
+    replace_name(text, |_| path.to_owned())
+}
+
+/// Replaces the word `etcdops` before each subcommand or flag. `spell` gets the remaining words of that line.
+pub(super) fn replace_name(text: &str, spell: impl Fn(&[&str]) -> String) -> String {
     let mut result = String::new();
     let mut copied = 0;
 
     for (start, _) in text.match_indices(NAME) {
         let starts_word = text[..start].chars().next_back().is_none_or(|before| " \n`'(".contains(before));
-        let rest = &text[start + NAME.len()..];
-        let next_word =
-            rest.split(|letter: char| !letter.is_alphanumeric() && letter != '-').next().unwrap_or_default();
+        let line = text[start + NAME.len()..].lines().next().unwrap_or_default();
+        let words: Vec<&str> = line.split(|letter: char| !letter.is_alphanumeric() && letter != '-').collect();
 
-        if starts_word && (next_word.starts_with("--") || SUBCOMMANDS.contains(&next_word)) {
+        if starts_word && (words[0].starts_with("--") || SUBCOMMANDS.contains(&words[0])) {
             result.push_str(&text[copied..start]);
-            result.push_str(path);
+            result.push_str(&spell(&words));
             copied = start + NAME.trim_end().len();
         }
     }

@@ -9,6 +9,7 @@ use super::paint::Paint;
 use super::plan_view::{self, View};
 use super::step_description::{find_message, find_note, find_question};
 use super::{closing, runs_view, step_output};
+use crate::base::hint::etcdops;
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::event::{CallEnd, EventKind, RunOutcome};
 use crate::engine::plan::types::Plan;
@@ -237,7 +238,7 @@ fn list_remaining_work(stored: &StoredRun) -> Vec<String> {
     }
 
     if runs_view::determine_standing(state).is_resumable() {
-        work.push(format!("Resume the run: etcdops resume {}", plan.run));
+        work.push(format!("Resume the run: {}", etcdops("resume").arg(&plan.run)));
     }
     if state.ended == Some(RunOutcome::Done) {
         work.extend(closing::describe_next_steps(plan));

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
+use crate::base::hint::etcdops;
 use crate::engine::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::reference::ReferencePage;
@@ -203,7 +204,8 @@ fn render_index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> Stri
         let names: Vec<&str> = all.clone().filter(|(sort, _)| *sort == group).map(|(_, name)| name).collect();
         text::wrap(heading, &names.join(", "), width)
     });
-    format!("Show one entry with: etcdops runbooks reference NAME\n\n{}", lines.join("\n"))
+    let show = etcdops("runbooks reference").placeholder("NAME");
+    format!("Show one entry with: {show}\n\n{}", lines.join("\n"))
 }
 
 fn describe_parameter(parameter: &Parameter) -> String {

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::step_description::{find_message, find_stdout};
 use super::text::{self, escape_controls};
+use crate::base::hint::etcdops;
 use crate::engine::event::{CallEnd, Event, EventKind};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry::action_kind;
@@ -67,7 +68,7 @@ pub(super) fn render_truncated(plan: &Plan, output: &Value, host: Option<&str>) 
     if find_stdout(output).is_some() && lines.len() > MAX_STDOUT_LINES {
         let more = text::count(lines.len() - MAX_STDOUT_LINES, "more line");
         lines.truncate(MAX_STDOUT_LINES);
-        lines.push(format!("… {more}: etcdops runs show {} -v", plan.run));
+        lines.push(format!("… {more}: {}", etcdops("runs show").arg(&plan.run).arg("-v")));
     }
     lines
 }

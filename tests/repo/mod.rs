@@ -3,6 +3,7 @@
 mod action_names;
 pub mod docs;
 pub mod generated;
+mod hints;
 mod host_scripts;
 mod layering;
 mod layout;

@@ -126,7 +126,7 @@ fn restore_skips_dead_hosts_and_its_refusal_names_the_flag() {
     let (world, cluster) = backed_up(V35);
     world.destroy_host("etcd-3");
     let refusal = Asked::default().refused(&world, &cluster, "etcd-3");
-    let hint = refusal.hint.unwrap();
+    let hint = refusal.hint.unwrap().to_string();
     for words in ["--dead etcd-3", "config check", "--host-map etcd-3=NEW"] {
         assert!(hint.contains(words), "{words}: {hint}");
     }
@@ -142,7 +142,7 @@ fn restore_skips_dead_hosts_and_its_refusal_names_the_flag() {
 
     world.destroy_host("etcd-2");
     let refusal = one.refused(&world, &cluster, "etcd-2");
-    assert!(refusal.hint.unwrap().contains("--dead etcd-2"));
+    assert!(refusal.hint.unwrap().to_string().contains("--dead etcd-2"));
     let two = Asked { dead: &["etcd-2", "etcd-3"], ..Asked::default() };
     let plan = two.planned(&world, &cluster);
     assert_eq!(plan.parameters["members"], json!(["etcd-1"]));
@@ -171,7 +171,7 @@ fn v2_restore_skips_dead_hosts_and_warns_of_their_return() {
         ..Asked::default()
     };
     let refusal = asked(&[]).refused(&world, &cluster, "etcd-");
-    assert!(refusal.hint.unwrap().contains("--dead etcd-1 --dead etcd-2"));
+    assert!(refusal.hint.unwrap().to_string().contains("--dead etcd-1 --dead etcd-2"));
     let plan = asked(&["etcd-1", "etcd-2"]).planned(&world, &cluster);
     assert_eq!(plan.parameters["host"], "etcd-3");
     assert!(saw(&plan, "dead").contains(RISING) && loss(&plan).contains(RISING));
@@ -293,6 +293,6 @@ fn a_missing_peer_url_is_reported_once_with_the_line_to_add() {
     let asked = Asked { runbook: "add-member", parameters: json!({"host": "etcd-4"}), ..Asked::default() };
     let refusals = asked.plan(&world, &cluster).map(|plan| plan.title).unwrap_err();
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
-    let hint = refusals[0].hint.as_deref().unwrap_or_default();
+    let hint = refusals[0].hint.clone().unwrap_or_default().to_string();
     assert!(hint.ends_with("etcd-4: {peer_url: \"http://etcd-4:2380\"}"), "{refusals:#?}");
 }

@@ -13,7 +13,7 @@ pub struct NextStep {
 impl Hint {
     /// If the hint has only alternatives, the first of them is the step.
     pub fn split_next_step(&self) -> NextStep {
-        let Self { mut step, mut alternatives } = self.with_parsed_prose();
+        let Self { mut step, mut alternatives } = self.clone();
         if step.is_empty() && !alternatives.is_empty() {
             step = alternatives.remove(0).lines;
         }
@@ -22,10 +22,7 @@ impl Hint {
 
     /// The command with which the hint starts, unless it has to wait for a repair.
     pub fn command_to_run_now(&self) -> Option<&Command> {
-        self.all_lines()
-            .next()
-            .filter(|line| line.timing == Timing::Now && !super::parse::is_sequel(line))?
-            .named_command()
+        self.all_lines().next().filter(|line| line.timing == Timing::Now)?.named_command()
     }
 
     /// Whether the hint starts with an alternative to whatever comes before it.
@@ -35,20 +32,10 @@ impl Hint {
 
     /// Whether the hint starts with an alternative that only the operator can choose.
     pub fn needs_decision(&self) -> bool {
-        let parsed = self.with_parsed_prose();
-        parsed.step.is_empty() && parsed.alternatives.first().is_some_and(|alternative| alternative.needs_decision)
+        self.step.is_empty() && self.alternatives.first().is_some_and(|alternative| alternative.needs_decision)
     }
 
-    pub fn starts_with_alternative(&self) -> bool {
-        self.needs_decision()
-    }
-
-    #[must_use]
-    pub fn into_alternative(self) -> Self {
-        Self::default().or(self.with_parsed_prose())
-    }
-
-    /// What the first line has to be done before its command. `None`: the line has no command that has to wait.
+    /// What the first line says to do before its command. `None`: the line has no command that has to wait.
     pub fn repair_before_command(&self) -> Option<Self> {
         let line = self.all_lines().next().filter(|line| line.command.is_some())?;
         match line.timing {

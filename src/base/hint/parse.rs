@@ -16,9 +16,6 @@ use super::{Command, Hint, SUBCOMMANDS, same_command};
 
 const BINARY: &str = "etcdops ";
 
-/// After one of these words, `etcdops` is part of a noun, as in "a known etcdops run".
-const DETERMINERS: [&str; 8] = ["a", "an", "another", "any", "known", "no", "the", "this"];
-
 /// What ends a command inside a sentence.
 const TERMINATORS: [&str; 9] = ["\n", "`", ")", "; ", ", ", ". ", ": ", " #", " && "];
 
@@ -27,35 +24,24 @@ const CONDITION: [&str; 4] = ["if ", "otherwise", "to ", "for "];
 const SEQUEL: [&str; 2] = ["then", "once "];
 
 impl Hint {
-    /// The hint that displays as this text.
-    pub fn parse(text: &str) -> Self {
-        group_lines(text.split('\n').map(parse_line).collect())
+    /// The hint that a runbook has as text, such as its `if_stuck`.
+    pub fn from_runbook(text: &str) -> Self {
+        parse(text)
     }
 
-    /// The same hint, with the commands that its prose quotes as data too.
-    #[must_use]
-    pub fn with_parsed_prose(&self) -> Self {
-        let parsed = self.map_lines(|line| {
-            if let ([Part::Text(text)], None) = (line.prose.as_slice(), &line.command) {
-                return Line { is_repair: line.is_repair, ..parse_line(text) };
-            }
-
-            let prose = line.prose.iter().flat_map(|part| match part {
-                Part::Text(text) => split_commands(text),
-                Part::Mention(_) => vec![part.clone()],
-            });
-            read_timing(Line { prose: prose.collect(), ..line.clone() })
-        });
-        group_lines(parsed.step).line(Self { step: Vec::new(), alternatives: parsed.alternatives })
+    /// The hint of a journal record that has only its text.
+    pub fn from_old_journal(text: &str) -> Self {
+        parse(text)
     }
 }
 
-fn group_lines(lines: Vec<Line>) -> Hint {
+/// The hint that displays as this text.
+fn parse(text: &str) -> Hint {
     let mut hint = Hint::default();
     let mut first_command: Option<Line> = None;
     let mut is_in_block = false;
 
-    for line in lines {
+    for line in text.split('\n').map(parse_line) {
         let is_decision = starts_with_any(&line, &DECISION);
         let is_competing = !is_in_block && first_command.as_ref().is_some_and(|first| competes_with(&line, first));
         if is_decision || is_competing {
@@ -90,7 +76,7 @@ fn has_command(line: &Line) -> bool {
     line.named_command().is_some() || line.mentions().next().is_some()
 }
 
-pub(super) fn is_sequel(line: &Line) -> bool {
+fn is_sequel(line: &Line) -> bool {
     let text = line.format_prose();
     starts_with_any(line, &SEQUEL) || [", then", "; then", ". Then"].iter().any(|word| text.contains(word))
 }
@@ -114,7 +100,7 @@ fn parse_line(text: &str) -> Line {
 }
 
 fn read_timing(mut line: Line) -> Line {
-    if line.command.is_none() || line.timing != Timing::Now || !is_sequel(&line) {
+    if line.command.is_none() || !is_sequel(&line) {
         return line;
     }
 
@@ -132,7 +118,7 @@ fn split_commands(text: &str) -> Vec<Part> {
     let mut prose_start = 0;
     for (start, _) in text.match_indices(BINARY) {
         let after = &text[start + BINARY.len()..];
-        let Some(name) = find_subcommand(after).filter(|_| !is_in_prose(&text[..start])) else { continue };
+        let Some(name) = find_subcommand(after).filter(|_| !is_in_name(&text[..start])) else { continue };
 
         let rest = &after[name.len()..];
         let ends = TERMINATORS.iter().chain(&[BINARY]).filter_map(|end| rest.find(end));
@@ -156,13 +142,9 @@ fn find_subcommand(text: &str) -> Option<&'static str> {
     SUBCOMMANDS.into_iter().find(|name| *name == word)
 }
 
-/// Whether an `etcdops` after this text is the end of a path or a name, or part of a noun.
-fn is_in_prose(before: &str) -> bool {
-    if before.ends_with(|letter: char| letter.is_alphanumeric() || "-_/.".contains(letter)) {
-        return true;
-    }
-    let word = before.strip_suffix(' ').and_then(|before| before.rsplit([' ', '\n']).next());
-    word.is_some_and(|word| DETERMINERS.iter().any(|determiner| word.eq_ignore_ascii_case(determiner)))
+/// Whether an `etcdops` after this text is the end of a path or a name.
+fn is_in_name(before: &str) -> bool {
+    before.ends_with(|letter: char| letter.is_alphanumeric() || "-_/.".contains(letter))
 }
 
 #[cfg(test)]
@@ -170,7 +152,7 @@ mod tests {
     use super::*;
 
     fn commands(text: &str) -> Vec<String> {
-        let hint = Hint::parse(text);
+        let hint = parse(text);
         assert_eq!(hint.to_string(), text);
         hint.commands().map(|command| command.name_and_args().join(" ")).collect()
     }
@@ -191,14 +173,14 @@ mod tests {
 
     #[test]
     fn prose_has_no_commands() {
-        for text in ["", "etcdops itself", "cannot read /etc/etcdops health", "No known etcdops run did that. Ü"] {
+        for text in ["", "etcdops itself", "cannot read /etc/etcdops health", "etcdops did that. Ü"] {
             assert_eq!(commands(text), [""; 0], "{text}");
         }
     }
 
     #[test]
     fn only_a_command_at_the_end_of_its_line_is_a_step() {
-        let hint = Hint::parse("keep these writes: etcdops runs abandon k3f9, then: etcdops recover");
+        let hint = parse("keep these writes: etcdops runs abandon k3f9, then: etcdops recover");
         assert_eq!(hint.steps().map(Command::name).collect::<Vec<_>>(), ["recover"]);
     }
 
@@ -206,7 +188,7 @@ mod tests {
     #[track_caller]
     fn assert_split(marked: &str) {
         let (step, alternatives) = marked.split_once("\n|").unwrap_or((marked, ""));
-        let split = Hint::parse(&marked.replace('|', "")).split_next_step();
+        let split = parse(&marked.replace('|', "")).split_next_step();
         assert_eq!((split.step.to_string().as_str(), split.alternatives.to_string().as_str()), (step, alternatives));
     }
 
@@ -235,7 +217,7 @@ mod tests {
 
     #[test]
     fn a_command_after_a_repair_cannot_run_yet() {
-        let runs_now = |text: &str| Hint::parse(text).command_to_run_now().map(|command| command.name().to_owned());
+        let runs_now = |text: &str| parse(text).command_to_run_now().map(|command| command.name().to_owned());
         assert_eq!(runs_now("etcdops start a").as_deref(), Some("start"));
         assert_eq!(runs_now("recommended now: etcdops recover --full").as_deref(), Some("recover"));
         for text in ["Free space, then run: etcdops start a", "once it is up: etcdops start a", "x\netcdops start a"] {
@@ -245,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_repair_is_separated_from_its_command() {
-        let repair = |text: &str| Hint::parse(text).repair_before_command().map(|repair| repair.to_string());
+        let repair = |text: &str| parse(text).repair_before_command().map(|repair| repair.to_string());
         assert_eq!(repair("Free space, then run: etcdops start a").as_deref(), Some("Free space"));
         assert_eq!(repair("Then run: etcdops start a").as_deref(), Some(""));
         assert_eq!(repair("If it is gone: etcdops replace-member a"), None);

@@ -76,7 +76,7 @@ fn stopped_learner_refuses_the_plan_if_a_voter_is_missing() {
     let refusals = planned_for(&world, &cluster, 4).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
     assert!(refusal.reason.contains("etcd-4 is an unreachable learner"), "{refusal:?}");
-    let hint = refusal.hint.as_deref().unwrap_or_default();
+    let hint = refusal.hint.clone().unwrap_or_default().to_string();
     assert!(hint.contains(&format!("etcdops remove-member {id}")), "{hint}");
     assert_eq!(world.change_count(), changes);
 }

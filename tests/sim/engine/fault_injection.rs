@@ -77,7 +77,7 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
     let ending = world.drive(run).unwrap();
     let failed = kept.events.lock().unwrap().iter().rev().find_map(|record| match &record.kind {
         EventKind::CallEnded { end: CallEnd::Failed { why: reason, hint, .. }, .. } => {
-            Some((reason.clone(), hint.clone()))
+            Some((reason.clone(), hint.as_ref().map(ToString::to_string)))
         }
         _ => None,
     });

@@ -48,7 +48,7 @@ fn read_refusal(world: &World, cluster: &ClusterConfig) -> String {
     let refusals = plan_join(world, cluster).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
     assert_eq!(world.change_count(), changes);
-    format!("{}\n{}", refusal.reason, refusal.hint.as_deref().unwrap_or_default())
+    format!("{}\n{}", refusal.reason, refusal.hint.clone().unwrap_or_default())
 }
 
 #[test]

@@ -102,7 +102,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
         (Err(refusals), Some(problem)) => {
             let same: Vec<&Refusal> = refusals.iter().filter(|refusal| refusal.reason == problem.text).collect();
             assert_eq!(same.len(), 1, "{name}: {refusals:#?}");
-            assert_eq!(same[0].hint, Some(problem.hint.to_string()), "{name}");
+            assert_eq!(same[0].hint.as_ref(), Some(&problem.hint), "{name}");
             assert!(same[0].accept.is_some(), "{name}");
         }
         (Err(refusals), None) => {

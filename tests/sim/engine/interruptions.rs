@@ -120,7 +120,7 @@ fn second_ctrl_c_reports_the_pending_cleanup() {
     let told = "the run was interrupted\nPending cleanup: start etcd on etcd-2\n";
     assert!(ending.text().starts_with(told), "{ending:?}");
     assert!(ending.text().contains("hosts stay locked"), "{ending:?}");
-    assert!(ending.hints[0].starts_with("continue with: etcdops resume "), "{ending:?}");
+    assert!(ending.hint.to_string().starts_with("continue with: etcdops resume "), "{ending:?}");
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn force_new_cluster_setting_refuses_every_start() {
         let refusals = refusals(&world, &cluster, name, &parameters);
         let told = refusals.iter().find(|one| one.reason.contains(&message));
         let told = told.unwrap_or_else(|| panic!("{name}: {refusals:#?}"));
-        assert!(told.hint.as_ref().unwrap().contains("remove the line"), "{told:?}");
+        assert!(told.hint.as_ref().unwrap().to_string().contains("remove the line"), "{told:?}");
         assert_eq!(told.accept, None, "{name}: it cannot be accepted");
     }
     world.stop_etcd("etcd-1");

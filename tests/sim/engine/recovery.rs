@@ -374,7 +374,7 @@ fn restore_needs_the_peer_url_on_which_a_member_listens() {
         panic!("{refusals:#?}");
     };
     assert!(refusal.reason.contains("a call to http://etcd-3:2380 would not reach it"), "{}", refusal.reason);
-    assert!(refusal.hint.as_ref().unwrap().contains("`peer_url:` of etcd-3"));
+    assert!(refusal.hint.as_ref().unwrap().to_string().contains("`peer_url:` of etcd-3"));
 
     let host = cluster.hosts.iter_mut().find(|host| host.name == "etcd-3").unwrap();
     host.peer_url = Some("http://etcd-3:2390".to_owned());

@@ -32,7 +32,7 @@ fn adding() -> BTreeMap<String, Value> {
 fn refused(world: &World, prepared: PlanResult, words: &[&str]) -> Vec<Refusal> {
     let refusals = prepared.expect_err("a refusal");
     let all: Vec<String> =
-        refusals.iter().map(|one| format!("{} {}", one.reason, one.hint.as_deref().unwrap_or_default())).collect();
+        refusals.iter().map(|one| format!("{} {}", one.reason, one.hint.clone().unwrap_or_default())).collect();
     for word in words {
         assert!(all.iter().any(|one| one.contains(word)), "{word}: {all:#?}");
     }

@@ -62,7 +62,7 @@ fn stop_that_loses_quorum_is_reverted_and_releases_its_holds() {
         let ending = carried_out(&world, &plan, &kept).unwrap();
         assert_eq!(ending.outcome, RunOutcome::Failed, "{ending:?}");
         assert!(ending.text().contains("Quorum is restored"), "{ending:?}");
-        assert_eq!(ending.hints[0], "find the cause: etcdops health");
+        assert_eq!(ending.hint.lines().next().unwrap().to_string(), "find the cause: etcdops health");
         assert_as_before(&world);
         assert_eq!(left_behind::list_blockers(&plan, &state(&plan, &kept)), Vec::<String>::new());
 

@@ -129,7 +129,7 @@ fn active_debug_log_override_refuses_a_change() {
     let debug = planned(&world, &cluster, "debug-log-on", &BTreeMap::new()).unwrap();
     is_done(&told(&world, &debug, At::Begins("none"), |_| {}));
     let refusals = plan(&world, &cluster, "max-txn-ops=256").unwrap_err();
-    assert_eq!(refusals[0].hint.as_deref(), Some("etcdops debug-log off"));
+    assert_eq!(refusals[0].hint.as_ref().unwrap().to_string(), "etcdops debug-log off");
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Recording {
         // Only the author of a runbook sees the name of a fact.
         let location = if refusal.location.starts_with("facts.") { "facts" } else { &refusal.location };
         let fields = [
-            format_field("hint", &refusal.hint),
+            format_field("hint", &refusal.hint.as_ref().map(ToString::to_string)),
             format_field("accept", &refusal.accept),
             format_field("usage", &refusal.is_usage_error),
         ];

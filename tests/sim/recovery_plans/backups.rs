@@ -31,7 +31,7 @@ fn restore_of_an_archive_is_refused_with_a_hint_to_extract_it() {
     world.change_backups(|all| all[0].manifest.form = Form::DataDir);
     let named = Asked { parameters: json!({"backup": "own", "members": "etcd-1,etcd-2,etcd-3"}), ..Asked::default() };
     let refusal = named.refused(&world, &cluster, "is an archive of a data directory");
-    let hint = refusal.hint.unwrap();
+    let hint = refusal.hint.unwrap().to_string();
     assert!(hint.contains("etcdops backups extract own"), "{hint}");
 }
 

@@ -17,7 +17,7 @@ fn old_data_moves_off_full_disks_before_the_restore() {
         world.add_disk(host, "/var/lib/etcd/", 120 << 20);
     }
     let refusal = Asked::default().refused(&world, &cluster, "etcd-1 has only 120 MiB free");
-    assert!(refusal.hint.unwrap().contains("--old-data-to HOST:PATH"));
+    assert!(refusal.hint.unwrap().to_string().contains("--old-data-to HOST:PATH"));
     let asked =
         |dir: &str| Asked { parameters: json!({"old_data_on": "etcd-2", "old_data_path": dir}), ..Asked::default() };
     let plan = asked("/srv/old/").planned(&world, &cluster);
@@ -53,7 +53,7 @@ fn old_data_moves_off_full_disks_before_the_restore() {
 
     world.add_disk("etcd-2", "/srv", 1 << 20);
     let refusal = asked("/srv/old").refused(&world, &cluster, "etcd-2 has only 1 MiB free for /srv/old");
-    assert!(refusal.hint.unwrap().contains("another host or directory"));
+    assert!(refusal.hint.unwrap().to_string().contains("another host or directory"));
     asked("/srv/none").refused(&world, &cluster, "etcd-2:/srv/none does not exist");
     asked("srv").refused(&world, &cluster, "not an absolute path");
 }
@@ -74,7 +74,7 @@ fn put_back_of_another_cluster_needs_of_cluster() {
     };
     let refusal = asked(json!({})).refused(&world, &cluster, "cluster f00d may have newer data");
     let named = format!("--of-cluster {}", id.unwrap());
-    assert!(refusal.hint.as_ref().unwrap().contains(&named), "{refusal:?}");
+    assert!(refusal.hint.as_ref().unwrap().to_string().contains(&named), "{refusal:?}");
     let plan = asked(json!({"of_cluster": id})).planned(&world, &cluster);
     assert!(saw(&plan, "old_copies").contains(".1 on etcd-1"), "{}", saw(&plan, "old_copies"));
     assert!(!afterwards(&plan).contains(".old"), "no data was in its place: {}", afterwards(&plan));

@@ -96,7 +96,7 @@ fn an_ambiguous_member_is_refused_with_the_ids_to_use() {
         for host in ["etcd-1", "etcd-3"] {
             let id = world.member_id(host).unwrap().to_string();
             assert!(refusal.reason.contains(&id) && refusal.reason.contains(host), "{refusal:?}");
-            assert!(refusal.hint.as_ref().unwrap().contains(&id), "{refusal:?}");
+            assert!(refusal.hint.as_ref().unwrap().to_string().contains(&id), "{refusal:?}");
         }
         assert_eq!((world.state_summary(), world.change_count()), (before, changes));
     };

@@ -182,7 +182,7 @@ fn an_absent_host_does_not_prevent_debug_logging_on_the_others() {
     let (world, cluster) = World::of(VERSIONS[0], 3).build();
     world.destroy_host("etcd-2");
     let refusals = plan(&world, &cluster, "debug-log-on", json!({})).unwrap_err();
-    let hint = refusals[0].hint.clone().unwrap_or_default();
+    let hint = refusals[0].hint.clone().unwrap_or_default().to_string();
     assert!(hint.ends_with("to skip etcd-2, name only the other hosts: etcd-1 etcd-3"), "{refusals:#?}");
 
     let plan = plan(&world, &cluster, "debug-log-on", json!({ "hosts": "etcd-1,etcd-3" })).unwrap();

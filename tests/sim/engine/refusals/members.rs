@@ -128,7 +128,7 @@ fn replacement_on_a_blank_host_is_refused_and_the_hinted_removal_works() {
         let refusals =
             refused(&world, planned(&world, &cluster, "replace-member", &member), &["etcdops remove-member etcd-3"]);
         assert_eq!(refusals.len(), 1, "{refusals:#?}");
-        assert_eq!(refusals[0].hint.as_ref().unwrap().contains("kubeadm join --control-plane"), is_kubeadm);
+        assert_eq!(refusals[0].hint.as_ref().unwrap().to_string().contains("kubeadm join --control-plane"), is_kubeadm);
         let plan = planned(&world, &cluster, "remove-member", &member).unwrap_or_else(|reason| panic!("{reason:#?}"));
         let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
         assert_eq!((ending.outcome, world.members().len()), (RunOutcome::Done, 2));
@@ -173,7 +173,7 @@ fn unreachable_quorum_refuses_stops_and_is_not_reported_as_lost() {
         planned(&world, &cluster, "remove-member", &leaving),
         &["some of its members are unreachable from here"],
     );
-    let hints = refusals.iter().filter_map(|one| one.hint.as_deref());
+    let hints = refusals.iter().filter_map(|one| one.hint.as_ref().map(ToString::to_string));
     assert!(!hints.into_iter().any(|hint| hint.contains("etcdops recover")), "{refusals:#?}");
 }
 
@@ -182,7 +182,8 @@ fn start_of_a_powered_off_host_does_not_suggest_dead() {
     let (world, cluster) = world();
     world.power_off("etcd-3");
     let refusals = planned(&world, &cluster, "start", &with(&[("hosts", "etcd-3")])).unwrap_err();
-    let hints: Vec<&str> = refusals.iter().filter_map(|refusal| refusal.hint.as_deref()).collect();
+    let hints: Vec<String> =
+        refusals.iter().filter_map(|refusal| refusal.hint.as_ref().map(ToString::to_string)).collect();
     let told = |part: &str| hints.iter().any(|hint| hint.contains(part));
     assert!(
         told("if etcd-3 is powered off, start it") && told("etcdops replace-member etcd-3") && !told("--dead"),
