@@ -233,9 +233,6 @@ fn logged_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     find_known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
-/// Separates a cause from its hint where both have to be one text, as in the result of a probe.
-pub const REMEDY_SEPARATOR: &str = "\nTo fix it: ";
-
 /// The hint with the names of one member in place of its template variables.
 pub fn fill_member_hint(hint: &Hint, host: &str, member: &str) -> Hint {
     hint.fill(HOST, &[host]).fill(SINGLE_HOST, &[host]).fill(MEMBER, &[member])
@@ -268,7 +265,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
             etcdops("add-member").arg(SINGLE_HOST).into()
         } else {
             Hint::when("Find the run that set the fence", etcdops("runs list"))
-                .line(Hint::when("If that run was abandoned", etcdops("recover").arg("--start")))
+                .otherwise(Hint::when("If that run was abandoned", etcdops("recover").arg("--start")))
         };
         return Some(new_explanation(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
@@ -295,7 +292,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(new_explanation(
             Reason::CannotStart,
             "the unit is masked",
-            Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start_command())),
+            Hint::repair(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::after("Then run", start_command())),
         ));
     }
     if !service.unit.exists {
@@ -318,7 +315,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(new_explanation(
             Reason::CrashLoop,
             format!("etcd keeps crashing{}", describe_exit_template(service)),
-            recent_logs().line(then_start("Fix the cause")),
+            recent_logs().line(Hint::text("Fix the cause").and_run(start_command())),
         ));
     }
 
@@ -340,12 +337,12 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
     let unusable =
         service.find_unusable_file(Check::DataFiles).or_else(|| service.find_unusable_file(Check::Certificates));
     if let Some(fault) = unusable {
-        let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start_command()));
+        let hint = Hint::repair(format!("On {HOST}: {}", fault.remedy)).line(Hint::after("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, format!("etcd cannot start: {fault}"), hint));
     }
     if let Some(address) = service.lost_listen_address() {
         let text = format!("etcd is set to listen on {address}, but the host does not have that address");
-        let hint = service.advise_address_change(address, None).line(Hint::when("Then run", start_command()));
+        let hint = service.advise_address_change(address, None).line(Hint::after("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, text, hint));
     }
 
@@ -366,7 +363,7 @@ fn explain_missing_directory(service: &ServiceState, is_new: bool) -> Option<Exp
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
     if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.storage.directories.obstacle {
         let remedy = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
-        let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start_command()));
+        let hint = Hint::repair(format!("On {HOST}: {remedy}")).line(Hint::after("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
@@ -401,7 +398,7 @@ fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
         return new_explanation(
             Reason::Stopped,
             text,
-            Hint::when("Find the cause", logs_command()).line(then_start("Fix the cause")),
+            Hint::when("Find the cause", logs_command()).line(Hint::text("Fix the cause").and_run(start_command())),
         );
     }
     new_explanation(Reason::Stopped, text, start_command())

@@ -27,6 +27,7 @@ pub mod supplied;
 use serde_json::Value;
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
@@ -105,7 +106,7 @@ pub enum NotDone {
     /// Like `Conflict`, but the host is not at fault, so a recovery does not avoid it.
     Interference(String),
     /// Like `Conflict`, with advice.
-    Refused { reason: String, hint: String },
+    Refused { reason: String, hint: Hint },
     /// The state is unknown, for this reason.
     Unknown(String),
 }
@@ -130,6 +131,20 @@ impl From<Ambiguous> for NotDone {
     }
 }
 
+/// Why an action cannot be applied to the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Infeasible {
+    pub reason: String,
+    /// `None` selects the planner's default hint.
+    pub hint: Option<Hint>,
+}
+
+impl From<String> for Infeasible {
+    fn from(reason: String) -> Self {
+        Self { reason, hint: None }
+    }
+}
+
 pub(crate) fn not_yet(state: impl Into<String>) -> Probe {
     Err(NotDone::NotYet(state.into()))
 }
@@ -144,8 +159,8 @@ pub(crate) fn unknown(reason: impl Into<String>) -> Probe {
 
 /// The hint for a failure that `resume` cannot fix. A hint that begins by abandoning the run replaces the usual advice to
 /// resume.
-pub(crate) fn start_over_hint(run: &RunId) -> String {
-    format!("this run cannot continue, so abandon it: etcdops runs abandon {run}")
+pub(crate) fn start_over_hint(run: &RunId) -> Hint {
+    Hint::when("this run cannot continue, so abandon it", etcdops("runs abandon").arg(run))
 }
 
 /// A serde default.
@@ -234,6 +249,11 @@ pub trait Action: Send + Sync {
     ) -> Option<NamedDeletions> {
         None
     }
+    /// Runs before [`Self::apply_to_model`], for an action that has advice if it rejects the plan.
+    fn check_model(&self, _context: &StepContext<'_>, _model: &Model) -> Result<(), Infeasible> {
+        Ok(())
+    }
+
     /// Simulates the action during planning. An error rejects the plan.
     fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
@@ -327,11 +347,11 @@ pub trait Action: Send + Sync {
         _context: &StepContext<'_>,
         _error: &CallError,
         _observations: &Observations,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         None
     }
     /// A command to suggest if the probe cannot determine the state. `None` selects the default hint.
-    fn unknown_state_hint(&self, _observations: &Observations) -> Option<String> {
+    fn unknown_state_hint(&self, _observations: &Observations) -> Option<Hint> {
         None
     }
     /// For a temporary error caused by a recent member start, how long after that start it clears.

@@ -37,6 +37,7 @@ mod volume;
 use std::collections::BTreeMap;
 
 use crate::base::frame::Frame;
+use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::host::{Engine, Host, ServiceKind};
 use crate::host::settings::ConfigState;
@@ -140,9 +141,9 @@ pub trait ServiceManager: Sync {
     fn settings_hint(&self) -> SettingsHint;
 
     /// The commands that show why etcd exited and start it again. The default assumes a systemd unit.
-    fn start_hint(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> Hint {
         let unit = &host.service.unit;
-        format!("on {}: journalctl -u {unit}, then systemctl start {unit}", host.name)
+        Hint::repair(format!("on {}: journalctl -u {unit}, then systemctl start {unit}", host.name))
     }
 
     /// The command that prints the log between two times, given as `2026-11-20 11:50:00 UTC`. The default assumes a

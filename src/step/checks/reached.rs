@@ -80,6 +80,6 @@ impl Condition for Reached {
             Some(cause) => format!("{failed}. {}", cause.trim_end_matches('.')),
             None => format!("{failed} ({})", first.fault.summary()),
         };
-        refuse(saw, hint.to_string())
+        refuse(saw, hint)
     }
 }

@@ -98,7 +98,7 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
     let hint = if found.hint.commands().any(is_last_step) {
         found.hint.map(str::to_owned, |command| if is_last_step(command) { start_command() } else { command.clone() })
     } else {
-        found.hint.clone().line(Hint::when("Then run", start_command()))
+        found.hint.clone().line(Hint::after("Then run", start_command()))
     };
     Some(Explanation { hint, reason: Reason::PeersUnreachable, is_permanent: true, ..found })
 }

@@ -74,7 +74,7 @@ const fn wrong_name(words: &'static [&'static str]) -> LinkSign {
 
 const fn no_tls(words: &'static [&'static str]) -> LinkSign {
     outgoing(words, "the peer URL of {server} uses https, but its peer port does not use TLS", || {
-        Hint::when("Set listen-peer-urls on {server} to https, then run", etcdops("restart").arg(SERVER))
+        Hint::repair("Set listen-peer-urls on {server} to https").and_run(etcdops("restart").arg(SERVER))
     })
 }
 
@@ -158,11 +158,11 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     no_tls(&[NOT_TLS]),
     incoming(&[NOT_TLS], "the peer port of {server} requires TLS, but {client} connects without it", || {
         Hint::when("Find the registered peer URL of {server}", etcdops("members"))
-            .line(Hint::when("Set listen-peer-urls on {server} to match, then run", etcdops("restart").arg(SERVER)))
+            .line(Hint::repair("Set listen-peer-urls on {server} to match").and_run(etcdops("restart").arg(SERVER)))
     }),
     outgoing(&["cluster ID mismatch"], "{client} and {server} report a cluster ID mismatch", || {
         Hint::when("Compare the cluster IDs", etcdops("logs").arg(CLIENT).args(["--grep", "mismatch"]))
-            .line(Hint::when("If {member} has the wrong ID", super::replace_command()))
+            .otherwise(Hint::when("If {member} has the wrong ID", super::replace_command()))
     }),
     outgoing(&["version incompatibility"], "{client} and {server} run incompatible etcd versions", || {
         super::then_restart("Install the version that the other members run on {host}")

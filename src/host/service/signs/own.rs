@@ -65,7 +65,8 @@ const FOREIGN_WAL: &str =
 
 /// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
 pub fn advise_replacing_empty_member() -> Hint {
-    Hint::from(replace_command()).line(then_start("If the data disk of {host} is only unmounted, mount it instead"))
+    Hint::from(replace_command())
+        .otherwise(then_start("If the data disk of {host} is only unmounted, mount it instead"))
 }
 
 fn correct_initial_cluster() -> Hint {
@@ -224,7 +225,7 @@ pub const SIGNS: &[Sign] = &[
         "the peers report a cluster ID mismatch. One side has data from another cluster",
         || {
             Hint::when("Compare the cluster IDs", logs_command().args(["--grep", "mismatch"]))
-                .line(Hint::when("If {member} has the wrong ID", replace_command()))
+                .otherwise(Hint::when("If {member} has the wrong ID", replace_command()))
         },
     ),
     Sign {
@@ -243,7 +244,7 @@ pub const SIGNS: &[Sign] = &[
         }))
     },
     fixable(&["input/output error"], "the disk reported I/O errors", || {
-        Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace_command())
+        Hint::repair("Check `dmesg` on {host} and repair or replace the disk").and_run(replace_command())
     }),
     Sign {
         when: When::ExitedOrRunning,
@@ -362,9 +363,9 @@ pub const SIGNS: &[Sign] = &[
         )
     }),
     rechecked(fixable(&["permission denied"], "etcd lacked permission to read or write a file", || {
-        Hint::text("On {host}: chown -R {user}: {data}")
-            .line(Hint::when("Then run", start_command()))
-            .line(Hint::when("If the file is a key or certificate, find its path", logs_command()))
+        Hint::repair("On {host}: chown -R {user}: {data}")
+            .line(Hint::after("Then run", start_command()))
+            .otherwise(Hint::when("If the file is a key or certificate, find its path", logs_command()))
     })),
     Sign {
         reason: Reason::PeersUnreachable,

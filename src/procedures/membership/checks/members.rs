@@ -63,7 +63,7 @@ impl Members {
             return refuse(saw, hint);
         }
         match self.differs(members) {
-            Some(saw) => refuse(saw, "etcdops members"),
+            Some(saw) => refuse(saw, etcdops("members")),
             None => Ok(format!("{} members", members.len())),
         }
     }
@@ -164,7 +164,7 @@ impl Condition for Members {
         let observed = membership::require_member_list(observations)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
-            Some(reason) => refuse(reason, "etcdops members"),
+            Some(reason) => refuse(reason, etcdops("members")),
             None => Ok(saw),
         }
     }
@@ -214,7 +214,7 @@ mod tests {
                 if let Err(Unmet::Failed { detail, hint }) =
                     condition.evaluate_with(context, &cluster_observations(members))
                 {
-                    told = (detail, hint);
+                    told = (detail, hint.map(|hint| hint.to_string()));
                 }
             });
             (told.0, told.1.unwrap_or_default())

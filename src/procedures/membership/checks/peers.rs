@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::Shell;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, ServiceState};
@@ -180,7 +180,7 @@ impl Peers {
                     None => update.placeholder("URL"),
                 };
                 let saw = format!("{to} is registered with the loopback peer URL {url}, which {from} cannot reach");
-                return Some(refuse(saw, update.to_string()));
+                return Some(refuse(saw, update));
             }
         }
         None
@@ -264,9 +264,9 @@ impl Condition for Peers {
             Ok(paths) => paths,
             Err(NoPaths::NoPeerUrl(host)) => {
                 let saw = format!("the inventory gives no peer URL for {host}: add `peer_url` to the host");
-                return refuse(saw, "etcdops config check");
+                return refuse(saw, etcdops("config check"));
             }
-            Err(NoPaths::Invalid(saw)) => return refuse(saw, "etcdops config check"),
+            Err(NoPaths::Invalid(saw)) => return refuse(saw, etcdops("config check")),
         };
         if paths.is_empty() {
             return Ok("there are no other members to reach".to_owned());
@@ -322,13 +322,13 @@ impl Condition for Peers {
 
         let faults = || reached.iter().filter_map(|(_, state)| state.fault.as_ref());
         let hint = if faults().any(|fault| matches!(fault, LinkFault::OtherMember(_))) {
-            "the peer URL points to another member. Use the address at which the others reach this member"
+            Hint::text("the peer URL points to another member. Use the address at which the others reach this member")
         } else if faults().any(LinkFault::is_of_certificate) {
-            "the peer certificates need the names of the peer URLs, and one CA that all members trust"
+            Hint::text("the peer certificates need the names of the peer URLs, and one CA that all members trust")
         } else if reached.iter().any(|(_, state)| state.error.is_some()) {
-            "etcdops config check"
+            etcdops("config check").into()
         } else {
-            "open the peer port in the firewalls of both hosts"
+            Hint::text("open the peer port in the firewalls of both hosts")
         };
         refuse(closed.join("; "), hint)
     }
@@ -453,7 +453,7 @@ mod tests {
         else {
             panic!("another member answers at the URL");
         };
-        assert!(hint.unwrap().contains("points to another member"));
+        assert!(hint.unwrap().to_string().contains("points to another member"));
         let error = Some("its peer certificate /x does not exist".to_owned());
         let missing = Observation::Host(HostResponse::Peer(PeerState { error, ..PeerState::default() }));
         let Err(Unmet::Failed { detail, .. }) = judged(&[missing, good(), refused()]) else {
