@@ -36,7 +36,7 @@ fn stale_client_url(host: &str, service: &ServiceState, member: &Member) -> Opti
     let hint = match service.find_address_change(service.config.value("advertise-client-urls").unwrap_or_default()) {
         None => restart.into(),
         Some(_) if service.kind == ServiceKind::StaticPod => service.advise_address_change(old, Some(new)),
-        Some(_) => service.advise_address_change(old, Some(new)).line(Hint::when("Then run", restart)),
+        Some(_) => service.advise_address_change(old, Some(new)).line(Hint::after("Then run", restart)),
     };
     let text = format!("{host} advertises {old} to clients, but its address is now {new}.");
     Some(warning(Code::ClientUrlWrong, text, fill_member_hint(&hint, host, host)))

@@ -62,15 +62,17 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
 
     let mut hint = Hint::from(etcdops("backup"));
     if observed.members.iter().filter(|state| state.member.is_some()).count() == 1 {
-        hint = hint.line(Hint::when("Then restore that backup", etcdops("recover").arg("--from-backup")));
+        hint = hint.line(Hint::after("Then restore that backup", etcdops("recover").arg("--from-backup")));
     } else {
         for host in &hosts {
-            hint = hint.line(Hint::when("Then", etcdops("replace-member").arg(host)));
+            hint = hint.line(Hint::after("Then", etcdops("replace-member").arg(host)));
         }
     }
     for (host, file) in displaced {
-        hint =
-            hint.line(format!("Or revert the move, mount or data-dir change on {host}. etcd has {} open.", file.path));
+        hint = hint.or_at_own_risk(Hint::repair(format!(
+            "Or revert the move, mount or data-dir change on {host}. etcd has {} open.",
+            file.path
+        )));
     }
 
     critical(Code::DataFilesLost, text, hint)

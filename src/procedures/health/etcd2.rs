@@ -14,8 +14,7 @@ pub fn replace_refused_hints(health: &mut Health, evidence: &Evidence) {
     }
 
     for problem in health.problems_mut().filter(|problem| problem.code != Code::VersionLimited) {
-        let hint = problem.hint.with_parsed_prose();
-        let Some(refused) = hint.commands().find(|command| !works_on_etcd_2(command.name())) else { continue };
+        let Some(refused) = problem.hint.commands().find(|command| !works_on_etcd_2(command.name())) else { continue };
         problem.hint = describe_manual_repair(refused);
     }
 }
@@ -30,7 +29,7 @@ fn describe_manual_repair(refused: &Command) -> Hint {
     let name = refused.name();
     match (name, refused.arguments()) {
         ("start" | "restart", hosts @ [_, ..]) if hosts.iter().all(|word| !word.starts_with('-')) => {
-            Hint::text(format!("On {}, {name} the etcd service by hand.", and_list(hosts)))
+            Hint::repair(format!("On {}, {name} the etcd service by hand.", and_list(hosts)))
         }
         _ => Hint::text(format!("The {name} command does not work with etcd 2, so repair this by hand."))
             .line(Hint::when("To look for the cause", etcdops("logs"))),

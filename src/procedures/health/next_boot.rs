@@ -46,15 +46,15 @@ fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckRe
     let text = format!(
         "etcd serves on {names}, but its unit is still activating. systemd is not notified that etcd is ready, and kills it whenever a start timeout applies."
     );
-    let hint = Hint::text(format!("On {names}: start etcd with `exec` in the wrapper script, or set NotifyAccess=all in the unit and reload systemd."))
-        .line(Hint::when("Then run", etcdops("restart").args(&hosts)));
+    let hint = Hint::repair(format!("On {names}: start etcd with `exec` in the wrapper script, or set NotifyAccess=all in the unit and reload systemd."))
+        .line(Hint::after("Then run", etcdops("restart").args(&hosts)));
     (!hosts.is_empty()).then(|| CheckResult::failed(hosts, warning(Code::ServiceNotReady, text, hint)))
 }
 
 fn problem(fault: &BootFault, hosts: &str, observed: &Observed) -> Problem {
     let not_enabled = |cause: &str, remedy: &str| {
         let text = format!("etcd on {hosts} does not start at boot. {cause}.");
-        warning(Code::ServiceNotEnabled, text, format!("On {hosts}: {remedy}"))
+        warning(Code::ServiceNotEnabled, text, Hint::repair(format!("On {hosts}: {remedy}")))
     };
     match fault {
         BootFault::UnitDisabled(unit) => {
@@ -89,7 +89,7 @@ fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &
     warning(
         Code::DataNotPersistent,
         format!("etcd on {hosts} would not find its data in {directory} after a reboot. {cause}."),
-        Hint::text(format!("On {hosts}: {remedy}")).line(Hint::when("To take a backup first", etcdops("backup"))),
+        Hint::repair(format!("On {hosts}: {remedy}")).line(Hint::when("To take a backup first", etcdops("backup"))),
     )
 }
 

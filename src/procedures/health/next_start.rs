@@ -180,7 +180,7 @@ impl SharedFault<'_> {
         warning(
             Code::NextStartUnsafe,
             format!("Restarting etcd on {hosts} is unsafe: {text}."),
-            format!("On {hosts}: {}", self.fault.remedy),
+            Hint::repair(format!("On {hosts}: {}", self.fault.remedy)),
         )
     }
 }

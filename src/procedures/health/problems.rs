@@ -54,6 +54,11 @@ fn from_backup(name: Option<&str>) -> Hint {
     Hint::when("To restore a backup", etcdops("recover").arg("--from-backup").args(name))
 }
 
+/// Appends `fallback` as an alternative, or as a part of the step if the hint has no command yet.
+fn add_fallback(hint: Hint, fallback: Hint) -> Hint {
+    if hint.commands().next().is_some() { hint.otherwise(fallback) } else { hint.line(fallback) }
+}
+
 /// Whether SSH cannot connect to the member's host, so that no command can start etcd there.
 fn is_ssh_down(evidence: &Evidence, state: &MemberState) -> bool {
     let service = state.host.as_ref().and_then(|host| evidence.services.get(host));

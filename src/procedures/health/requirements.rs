@@ -1,6 +1,7 @@
 //! Reports the hosts on which a procedure would be refused for lack of a system tool.
 
 use super::next_start::UnitOnHost;
+use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, notice, warning};
@@ -13,7 +14,7 @@ pub(super) fn check(hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let results = group_by_tool(found).into_iter().map(|(unmet, hosts)| {
         let names = and_list(&hosts);
         let text = unmet.describe(&names);
-        let hint = format!("On {names}: install {}", unmet.requirement.name);
+        let hint = Hint::repair(format!("On {names}: install {}", unmet.requirement.name));
         let problem = if unmet.requirement.is_essential() {
             warning(Code::HostToolsMissing, format!("{text}. Repairs and recoveries are refused."), hint)
         } else {

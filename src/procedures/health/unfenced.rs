@@ -86,10 +86,10 @@ impl Unfenced<'_> {
         }
         let (state, hint) = if left.iter().any(|(name, left)| name == host && left.is_ok()) {
             let again = Hint::when("To use it again", etcdops("add-member").arg(host));
-            ("is back, but not fenced. With", Hint::when("Fence it", remove()).line(again))
+            ("is back, but not fenced. With", Hint::when("Fence it", remove()).otherwise(again))
         } else {
             let hint = Hint::when("Keep it off the network. If it comes back", remove());
-            ("is not fenced. If it comes back with", hint.line(gone))
+            ("is not fenced. If it comes back with", hint.otherwise(gone))
         };
         let text = format!(
             "{host} was declared dead in run {run} and {state} other old members, it can form a second cluster with stale data."
@@ -126,7 +126,7 @@ pub fn add(
     if let Some(problem) = serving(&back, observed) {
         // Other advice may take the stale side for the cluster.
         for other in health.problems_mut().filter(|other| other.hint.commands().any(|step| step.name() != "logs")) {
-            other.hint = Hint::when("Once the old cluster is fenced", etcdops("health"));
+            other.hint = Hint::after("Once the old cluster is fenced", etcdops("health"));
         }
         health.add_first(problem);
     }

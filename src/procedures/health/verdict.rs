@@ -205,7 +205,7 @@ fn report_failed_login(report: &mut Report, reason: &str) {
         Code::AuthenticationFailed,
         format!("etcd rejected the login, so the state of the cluster is unknown. The error was: {reason}."),
         Hint::when("Check --user and --password-file. To see where they are set", etcdops("config show"))
-            .line(lost_password_hint()),
+            .otherwise(lost_password_hint()),
     );
     report.results.insert(0, CheckResult::failed(Vec::new(), problem));
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::findings::HealthSummary;
 use crate::findings::problem::Severity;
 use crate::op::{Observations, Query};
@@ -28,7 +29,7 @@ impl Condition for IsHealthy {
         lines.extend(problems.map(|problem| problem.text.as_str()));
 
         if !summary.is_healthy {
-            return refuse(lines.join("\n"), "etcdops health");
+            return refuse(lines.join("\n"), etcdops("health"));
         }
         if !summary.failed_checks.is_empty() {
             return Err(Unmet::Unknown(format!("failed to check {}", summary.failed_checks.join("; "))));

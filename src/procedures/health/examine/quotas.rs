@@ -19,7 +19,7 @@ pub(super) fn apply(report: &mut Report, observed: &Observed, units: &[&UnitOnHo
         let Some(low) = size.and_then(|size| LowQuota::find(&service.config, size)) else { continue };
 
         let text = format!("On {host}, {low}. The cluster refuses all writes once etcd starts there.");
-        let problem = warning(Code::NextStartUnsafe, text, Hint::text(format!("On {host}: {}", low.remedy)));
+        let problem = warning(Code::NextStartUnsafe, text, Hint::repair(format!("On {host}: {}", low.remedy)));
         let result = CheckResult { check: Check::DatabaseSize, ..CheckResult::failed(vec![host.clone()], problem) };
         // The start that the member's own problem suggests would be refused.
         if known_cluster(Some(observed), host).accepts_writes {

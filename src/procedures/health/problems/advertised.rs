@@ -51,8 +51,8 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
         state: "misconfigured",
         text: format!("{reason}. Clients that use the member list, such as `etcdctl --cluster`, cannot connect"),
         detail: None,
-        hint: Hint::text(format!("On {HOST}, set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\" or the equivalent flag."))
-            .line(Hint::when("Then run", etcdops("restart").arg(HOST))),
+        hint: Hint::repair(format!("On {HOST}, set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\" or the equivalent flag."))
+            .line(Hint::after("Then run", etcdops("restart").arg(HOST))),
     })
 }
 
@@ -64,7 +64,7 @@ fn describe_impersonation(other: &str) -> Fault {
         state: "listed incorrectly",
         text: format!("the member list has the client URL of {other} for it"),
         detail: Some(format!("This happens if etcd starts on {other} with a copy of this member's data")),
-        hint: Hint::when(
+        hint: Hint::after(
             "Once all members are healthy, publish its own name and URL again",
             etcdops("restart").arg(HOST),
         ),

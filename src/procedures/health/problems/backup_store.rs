@@ -26,8 +26,18 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &B
         ),
     };
     let unnamed = from_backup(None);
+    let unnamed_alternative = Hint::default().otherwise(&unnamed);
+    let replace = |line: Hint| {
+        if line == unnamed_alternative && backup.is_some() {
+            Hint::default().otherwise(&restore_hint)
+        } else if line == unnamed || line == unnamed_alternative {
+            // That there is no backup is a part of the step, so that it is always shown.
+            restore_hint.clone()
+        } else {
+            line
+        }
+    };
     for problem in health.problems_mut() {
-        problem.hint =
-            problem.hint.lines().map(|line| if line == unnamed { restore_hint.clone() } else { line }).collect();
+        problem.hint = problem.hint.lines().map(replace).collect();
     }
 }

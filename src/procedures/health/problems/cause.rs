@@ -45,7 +45,7 @@ pub(super) fn cut_link(evidence: &Evidence, case: &Investigation<'_>) -> Option<
                 (format!("large packets from {} are dropped", other.host), mtu_hint(HOST))
             }
             Outcome::Failed(text) => {
-                (text, Hint::when("Fix the connection between their peer ports, then run", etcdops("health")))
+                (text, Hint::text("Fix the connection between their peer ports").and_run(etcdops("health")))
             }
             Outcome::Passed | Outcome::NotChecked(_) => return None,
         };

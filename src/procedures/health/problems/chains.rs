@@ -51,12 +51,12 @@ fn cause(state: &MemberState, now: Timestamp) -> Option<(String, Hint)> {
 
 /// With the same key, the certificates that the CA has issued stay valid.
 fn renew_ca() -> Hint {
-    Hint::text("Renew the CA: openssl x509 -in CA.crt -signkey CA.key -days 3650 -out NEW.crt")
+    Hint::repair("Renew the CA: openssl x509 -in CA.crt -signkey CA.key -days 3650 -out NEW.crt")
         .line("Install it on this machine, the hosts and the clients. Then restart etcd on every host.")
         .line(Hint::when("To list the files", etcdops("certs")))
 }
 
 fn reissue() -> Hint {
-    Hint::text("Reissue the certificate that is named, or check that --cacert or `tls.ca` has the right CA.")
+    Hint::repair("Reissue the certificate that is named, or check that --cacert or `tls.ca` has the right CA.")
         .line(Hint::when("To list the files", etcdops("certs")))
 }

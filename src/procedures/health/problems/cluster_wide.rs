@@ -66,7 +66,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<Unh
         return critical(
             Code::NameNotResolved,
             format!("Cannot resolve the host name of any endpoint: {}.", urls.join(", ")),
-            Hint::when("Check the names and /etc/resolv.conf, then run", etcdops("config check")),
+            Hint::text("Check the names and /etc/resolv.conf").and_run(etcdops("config check")),
         );
     }
     if evidence.observed.members.iter().all(has_expired) {
@@ -84,17 +84,20 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<Unh
     if stopped > 0 {
         text.push_str(&format!(" etcd is stopped on {stopped} of the hosts."));
     }
-    let mut hint = Hint::text("The cluster may only be unreachable from here. Check from another machine.")
-        .line(Hint::when("To test every connection", etcdops("config check")));
+    let add_checks = |hint: Hint| {
+        let hint = hint.line("The cluster may only be unreachable from here. Check from another machine.");
+        super::add_fallback(hint, Hint::when("To test every connection", etcdops("config check")))
+    };
+    let mut hint = add_checks(Hint::default());
     if let [only] = unhealthy.as_slice() {
         text.push_str(&format!(" {}", only.text()));
         // Further lines are for clusters that still have a quorum.
         let first = only.hint().lines().next().unwrap_or_default();
-        hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { first.line(hint) };
+        hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { add_checks(first) };
         unhealthy.clear();
     }
     if refuses_all_tunnels(evidence) {
-        hint = Hint::text(format!("To reach etcd, {ALLOW_FORWARDING_HINT}."));
+        hint = Hint::repair(format!("To reach etcd, {ALLOW_FORWARDING_HINT}."));
     }
     critical(Code::ClusterUnreachable, text, hint)
 }

@@ -79,7 +79,7 @@ pub(super) fn refused_certificate(state: &MemberState, service: Option<&ServiceS
     Some(match state.symptom()? {
         Symptom::CertificateExpired => etcdops("certs renew").arg(HOST).into(),
         Symptom::ClientCertificateExpired => etcdops("certs renew").arg("--client").into(),
-        Symptom::ClockSkew => Hint::when("Check the clocks of this machine and {host}, then run", etcdops("health")),
+        Symptom::ClockSkew => Hint::text("Check the clocks of this machine and {host}").and_run(etcdops("health")),
         Symptom::NameMismatch if service.is_some_and(|service| is_own_name(service, &state.endpoint)) => {
             Hint::when("Add the address to the certificate", etcdops("certs renew").arg(HOST))
         }

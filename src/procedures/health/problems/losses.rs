@@ -83,20 +83,20 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
         LossKind::Revision { to } if record.has_hidden_drop() => critical(
             Code::RevisionDecreased,
             format!(
-                "The cluster has lost data. It was at revision {revision}{keys} on {at}. It was then wiped or rolled back, and no known etcdops run did that. New writes had brought it to revision {to} on {}.{}",
+                "The cluster has lost data. It was at revision {revision}{keys} on {at}. It was then wiped or rolled back, and no known run of etcdops did that. New writes had brought it to revision {to} on {}.{}",
                 finding.found,
                 still_there(evidence, finding)
             ),
-            bring_back(evidence, Hint::from(etcdops("recover")).line(from_backup(None))),
+            bring_back(evidence, Hint::from(etcdops("recover")).otherwise(from_backup(None))),
         ),
         LossKind::Revision { to } => critical(
             Code::RevisionDecreased,
             format!(
-                "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no known etcdops run did that.{}",
+                "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no known run of etcdops did that.{}",
                 finding.found,
                 still_there(evidence, finding)
             ),
-            bring_back(evidence, Hint::from(etcdops("recover")).line(from_backup(None))),
+            bring_back(evidence, Hint::from(etcdops("recover")).otherwise(from_backup(None))),
         ),
         LossKind::Cluster { now } => {
             let before = record.cluster_id.map_or_else(String::new, |id| id.to_string());
@@ -119,7 +119,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 finding.found,
                 format_count(evidence.key_count().unwrap_or_default(), "key", "keys")
             ),
-            Hint::when("If the data is complete", accept_state()).line(from_backup(None)),
+            Hint::when("If the data is complete", accept_state()).otherwise(from_backup(None)),
         ),
         LossKind::Keys => critical(
             Code::KeysLost,
@@ -129,8 +129,8 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 record.keys.unwrap_or_default()
             ),
             Hint::when("Save the deleted keys now, before the next compaction removes them", etcdops("history"))
-                .line(from_backup(None))
-                .line(accept()),
+                .otherwise(from_backup(None))
+                .otherwise(accept()),
         ),
     }
 }
@@ -163,7 +163,7 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
         let hint = if is_wanted { add.or(accept()) } else { accept().or(Hint::when("To undo the removal", add)) };
         return warning(
             Code::MembersRemoved,
-            format!("{removed} removed from the cluster after {}, and not by a known etcdops run.", record.at),
+            format!("{removed} removed from the cluster after {}, and not by a known run of etcdops.", record.at),
             hint,
         );
     }
@@ -175,10 +175,10 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
     critical(
         Code::MembersLost,
         format!(
-            "{removed} removed from the cluster after {}, and not by a known etcdops run. The remaining member may have been started with force-new-cluster.",
+            "{removed} removed from the cluster after {}, and not by a known run of etcdops. The remaining member may have been started with force-new-cluster.",
             record.at
         ),
-        Hint::text(first).line(add).line(accept()),
+        Hint::text(first).line(add).otherwise(accept()),
     )
 }
 
@@ -205,5 +205,5 @@ fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> H
 
 /// The choice between the sides if a member may still have the old data.
 fn bring_back(evidence: &Evidence, otherwise: Hint) -> Hint {
-    sides::hint(evidence, &BackupList::default()).unwrap_or_else(|| otherwise.line(accept()))
+    sides::hint(evidence, &BackupList::default()).unwrap_or_else(|| otherwise.otherwise(accept()))
 }

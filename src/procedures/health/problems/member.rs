@@ -76,7 +76,7 @@ pub(super) fn member(
             state: state(Code::TlsFailed, member_state),
             text: format!("etcd cannot accept TLS connections: {file}"),
             detail: None,
-            hint: Hint::text(format!("On {HOST}: {}", file.remedy)),
+            hint: Hint::repair(format!("On {HOST}: {}", file.remedy)),
         });
     }
 
@@ -226,7 +226,7 @@ fn has_failed_login(evidence: &Evidence, state: &MemberState) -> bool {
 }
 
 fn fix_login_hint() -> Hint {
-    Hint::when("Fix the login, then run", etcdops("health"))
+    Hint::text("Fix the login").and_run(etcdops("health"))
 }
 
 fn suggest_longer_timeout(cluster: &ClusterConfig) -> Hint {
@@ -252,7 +252,7 @@ fn remedy(
         };
     }
     match state.symptom() {
-        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING_HINT}.")),
+        Some(Symptom::ForwardingDisabled) => return Hint::repair(format!("To reach etcd, {ALLOW_FORWARDING_HINT}.")),
         Some(symptom) if symptom.is_failed_login() => return fix_login_hint(),
         Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
         _ => {}
@@ -277,7 +277,7 @@ fn remedy(
         let if_slow = suggest_longer_timeout(cluster);
         // A port that refuses connections belongs to a host that is on.
         if state.symptom() == Some(Symptom::ConnectionRefused) {
-            return Hint::text("Restore SSH access to {host}, or start etcd from the console.").line(if_slow);
+            return Hint::repair("Restore SSH access to {host}, or start etcd from the console.").line(if_slow);
         }
         if state.has_connected_peers() {
             return Hint::text("Check the network and firewalls between this machine and {host}.").line(if_slow);
@@ -290,7 +290,7 @@ fn remedy(
             check_log_hint(state)
         }
         Some(CauseKind::Dns) => {
-            Hint::when("Check the host name in {endpoint} and DNS on this machine, then run", etcdops("config check"))
+            Hint::text("Check the host name in {endpoint} and DNS on this machine").and_run(etcdops("config check"))
         }
         Some(CauseKind::Tls) => {
             Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
@@ -313,8 +313,8 @@ fn remedy(
 }
 
 fn restart_if_it_hangs(state: &MemberState) -> Hint {
-    Hint::when("Check the log", check_log_hint(state))
-        .line(Hint::when("If etcd still does not respond", etcdops("restart").arg(HOST)))
+    let restart = Hint::when("If etcd still does not respond", etcdops("restart").arg(HOST));
+    super::add_fallback(Hint::when("Check the log", check_log_hint(state)), restart)
 }
 
 /// Whether the member responds only on its peer port, although the cluster has quorum.
@@ -366,10 +366,8 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
         return Some(restart_if_it_hangs(state));
     }
     let firewall = "etcd is running, but {endpoint} is unreachable from here. Check firewalls and listen-client-urls.";
-    let through_ssh = Hint::when(
-        "To connect through SSH instead, set `api: ssh` in the inventory, then run",
-        etcdops("config check"),
-    );
+    let through_ssh = Hint::repair("To connect through SSH instead, set `api: ssh` in the inventory")
+        .and_run(etcdops("config check"));
     Some(Hint::text(firewall).line(through_ssh))
 }
 

@@ -25,10 +25,8 @@ pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSta
     Some(warning(
         Code::MemberNotInInventory,
         format!("{run} not in the inventory."),
-        Hint::when(
-            format!("Add the {hosts} under `hosts:` of {} (peer URL {}), then run", cluster.name, urls.join("; ")),
-            etcdops("config check"),
-        ),
+        Hint::repair(format!("Add the {hosts} under `hosts:` of {} (peer URL {})", cluster.name, urls.join("; ")))
+            .and_run(etcdops("config check")),
     ))
 }
 
@@ -42,7 +40,7 @@ pub(super) fn even(quorum: Quorum) -> Option<Problem> {
                 quorum.voters - 1
             ),
             Hint::when("To add a member", etcdops("add-member").placeholder("HOST"))
-                .line(Hint::when("To remove a member", etcdops("remove-member").placeholder("MEMBER"))),
+                .otherwise(Hint::when("To remove a member", etcdops("remove-member").placeholder("MEMBER"))),
         )
     })
 }

@@ -71,10 +71,10 @@ pub(super) fn no_quorum(
         None if waiting.len() >= quorum.needed => {
             Hint::when("Enough members run, but they elect no leader. Check their logs", etcdops("logs").args(waiting))
                 .line("The cause is unknown. Check the firewall between the peer ports too.")
-                .line(if_not_fixable())
+                .otherwise(if_not_fixable())
         }
         None => Hint::from(etcdops("recover"))
-            .line(Hint::when("To go on to full strength in one run", etcdops("recover").arg("--full"))),
+            .otherwise(Hint::when("To go on to full strength in one run", etcdops("recover").arg("--full"))),
     };
     critical(Code::QuorumLost, text, hint)
 }
@@ -166,7 +166,11 @@ fn failed_connections(evidence: &Evidence, quorum: Quorum, unhealthy: &mut Vec<U
     Some(if unseen.is_some() {
         critical(Code::MajorityUnreachable, format!("Quorum cannot be verified. {}", group.text()), group.hint())
     } else {
-        critical(Code::QuorumLost, format!("{QUORUM_LOST} {}", group.text()), group.hint().line(if_not_fixable()))
+        critical(
+            Code::QuorumLost,
+            format!("{QUORUM_LOST} {}", group.text()),
+            super::add_fallback(group.hint(), if_not_fixable()),
+        )
     })
 }
 

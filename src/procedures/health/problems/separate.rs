@@ -102,7 +102,7 @@ fn alone(separate: &SeparateCluster, cluster: &ClusterConfig) -> Problem {
         return critical(
             Code::ForeignCluster,
             format!("{place} serves a separate cluster ({holds}). Its clients read and write different data."),
-            Hint::when("Remove it from `endpoints:` or add its host under `hosts:`, then run", etcdops("health")),
+            Hint::repair("Remove it from `endpoints:` or add its host under `hosts:`").and_run(etcdops("health")),
         );
     };
     if separate.member.is_some() {
@@ -146,7 +146,7 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
 
     let hosts: Option<Vec<&str>> = twins.iter().map(|twin| twin.host.as_deref()).collect();
     let (Some(hosts), Some(kept)) = (hosts, kept_host) else {
-        let hint = Hint::when("Add their hosts under `hosts:` in the inventory, then run", etcdops("health"));
+        let hint = Hint::repair("Add their hosts under `hosts:` in the inventory").and_run(etcdops("health"));
         return critical(Code::SplitBrain, text, hint);
     };
 

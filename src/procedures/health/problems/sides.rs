@@ -79,7 +79,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
         keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.locations)));
     lines.push(Hint::when(format!("To keep {keep}"), etcdops("health").arg("--accept-state")));
     if evidence.comparison.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
-        lines.push(Hint::when("Then, for the members to replace", etcdops("health").arg("--deep")));
+        lines.push(Hint::after("Then, for the members to replace", etcdops("health").arg("--deep")));
     }
 
     lines.into_iter().reduce(Hint::line)

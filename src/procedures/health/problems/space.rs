@@ -150,7 +150,7 @@ fn report_lower_quota(evidence: &Evidence, usage: &QuotaUse<'_>, raised_by: &str
 
 fn more_quota(usage: &QuotaUse<'_>) -> Hint {
     let raise = etcdops("settings set").arg(quota::format_doubled_argument(usage.quota.max(usage.size / 4 * 3)));
-    Hint::text("If that frees too little, delete keys or raise the quota.").line(Hint::when("To raise it", raise))
+    Hint::text("If that frees too little, delete keys or raise the quota.").otherwise(Hint::when("To raise it", raise))
 }
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.

@@ -23,7 +23,7 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
             Code::DowngradeInProgress,
             format!("A downgrade to {to} is in progress."),
             Hint::when("To finish it", etcdops("downgrade").args(["--to", &to]))
-                .line(Hint::when("To stay on the newer version", upgrade)),
+                .otherwise(Hint::when("To stay on the newer version", upgrade)),
         ));
     }
 
