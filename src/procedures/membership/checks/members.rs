@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberListView, MemberState, Observed};
 use crate::op::Observations;
@@ -36,13 +36,13 @@ pub struct Members {
 pub const KIND: ConditionKind = ConditionKind::new::<Members>("members");
 
 /// The message about a learner, with the commands to promote or remove it.
-fn learner(member: &ModelMember) -> (String, String) {
+fn learner(member: &ModelMember) -> (String, Hint) {
     let host = member.host.as_deref();
     let id = member.id.map_or_default(|id| id.to_string());
     let place = host.map_or_default(|host| format!(" on {host}"));
 
     // etcd does not promote a learner that is down, and such a learner has nothing that the voters lack.
-    let removal = etcdops("remove-member").arg(&id).to_string();
+    let removal = Hint::from(etcdops("remove-member").arg(&id));
     match (member.id, member.name.as_str(), host) {
         (Some(id), "", Some(_)) => return membership::describe_unstarted_member(id, host),
         (Some(_), "", None) => return (format!("{id} is a learner that has never started"), removal),
@@ -52,7 +52,7 @@ fn learner(member: &ModelMember) -> (String, String) {
 
     (
         format!("{} ({id}){place} is a learner", member.name),
-        format!("etcdops promote-member {id}; or remove it: etcdops remove-member {id}"),
+        Hint::when(etcdops("promote-member").arg(&id) + "; or remove it", removal),
     )
 }
 

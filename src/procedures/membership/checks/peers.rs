@@ -154,7 +154,7 @@ impl Peers {
         });
 
         if has_error && let Some(fault) = self.find_odd_files(observations) {
-            return Some(refuse(fault.text, fault.hint.to_string()));
+            return Some(refuse(fault.text, fault.hint));
         }
 
         for (path, result) in reached {
@@ -298,7 +298,7 @@ impl Condition for Peers {
         if let Some(reason) = &listening.error {
             return refuse(
                 format!("{}: {reason}", self.and),
-                "put the peer certificate, its key and its CA at the paths that etcd's settings name",
+                Hint::repair("put the peer certificate, its key and its CA at the paths that etcd's settings name"),
             );
         }
 
@@ -310,7 +310,7 @@ impl Condition for Peers {
             return match self.describe_unverified() {
                 Some(unverified) => refuse(
                     format!("{verification}; {unverified}"),
-                    "add its host to the inventory, or skip this check: --accept peers",
+                    Hint::repair("add its host to the inventory, or skip this check: --accept peers"),
                 ),
                 None => Ok(verification),
             };
@@ -328,7 +328,7 @@ impl Condition for Peers {
         } else if reached.iter().any(|(_, state)| state.error.is_some()) {
             etcdops("config check").into()
         } else {
-            Hint::text("open the peer port in the firewalls of both hosts")
+            Hint::repair("open the peer port in the firewalls of both hosts")
         };
         refuse(closed.join("; "), hint)
     }
