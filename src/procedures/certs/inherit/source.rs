@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Side, refusal};
+use crate::base::hint::{Hint, same_command};
 use crate::base::humanize::and_list;
 use crate::base::sort::StableSort;
 use crate::host::service::ServiceState;
@@ -56,7 +57,8 @@ impl<'a> Source<'a> {
         if let Some((host, doubt)) =
             members.iter().find_map(|(host, service)| Some((host, service.config.find_doubt_about_start()?)))
         {
-            let hint = format!("configure TLS on {} by hand, then run the command again", context.host_name());
+            let hint =
+                Hint::repair(format!("configure TLS on {} by hand", context.host_name())).and_run(same_command());
             return Err(refusal(format!("cannot read the TLS settings of {host}: {doubt}"), hint));
         }
         if members.iter().any(|(host, _)| Some(*host) != like) {
@@ -102,7 +104,7 @@ impl<'a> Source<'a> {
 
         let is_lasting = |path: &str| path.starts_with('/') && !path.starts_with("/run/");
         if let Some((flag, path)) = settings.iter().find(|(flag, path)| flag.ends_with("-file") && !is_lasting(path)) {
-            let hint = format!("configure TLS on {host} by hand, then run the command again");
+            let hint = Hint::repair(format!("configure TLS on {host} by hand")).and_run(same_command());
             return Err(refusal(format!("{flag} on {source} is {path}, which is relative or temporary"), hint));
         }
 

@@ -59,7 +59,7 @@ fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
     }
 
     if !found.is_empty() && found.iter().all(|(_, certificates)| certificates.is_plain) {
-        briefing.add_next_step("To enable TLS", enable::COMMAND);
+        briefing.add_next_step("To enable TLS", enable::command());
     }
 
     // Configuration management has no copy of the certificates that etcd generates.
