@@ -285,7 +285,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(new_explanation(
             Reason::CannotStart,
             blocked.message.clone(),
-            format!("On {{host}}: {}", blocked.remedy),
+            Hint::repair(format!("On {{host}}: {}", blocked.remedy)),
         ));
     }
     if let Some(unit) = &service.unit.masked {

@@ -294,7 +294,7 @@ pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
             advise_common_ca(&from, &to).line("etcd reads its CA file only when it starts."),
         ),
         LinkFault::SourceAddress(address) => {
-            (describe_close_after_handshake(&from, *address), Hint::repair(source_address_hint(&from)))
+            (describe_close_after_handshake(&from, *address), source_address_hint(&from))
         }
     };
     LinkDiagnosis { cause: Some(cause), hint }
@@ -308,8 +308,8 @@ pub fn describe_close_after_handshake(from: &str, address: Option<IpAddr>) -> St
     )
 }
 
-pub fn source_address_hint(from: &str) -> String {
-    format!("Add the source address to the peer certificate of {from}, or correct its routes.")
+pub fn source_address_hint(from: &str) -> Hint {
+    Hint::repair(format!("Add the source address to the peer certificate of {from}, or correct its routes."))
 }
 
 pub fn mtu_hint(hosts: &str) -> Hint {

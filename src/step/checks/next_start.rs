@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, same_command};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -100,15 +101,16 @@ fn is_from_override(name: &str, place: Option<&FileLocation>) -> bool {
 /// The refusal for a directory that etcdops must not create.
 pub(super) fn refuse_directories(host: &str, service: &ServiceState, obstacle: &DirectoryObstacle) -> Verdict {
     let remedy = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
-    refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
+    refuse(format!("{host}: {}", obstacle.text()), Hint::repair(format!("on {host}: {remedy}")))
 }
 
 fn refuse_start(host: &str, service: &ServiceState, fault: &StartFault) -> Verdict {
     if let Some(volume) = service.find_full_volume().filter(|_| fault.check == Check::DiskSpace) {
         let text = format!("{host}: {fault} (it has {})", volume.describe());
-        return refuse(text, RepairAdvice::for_host(host, Repair::Disk(volume)).hint(None).to_string());
+        return refuse(text, RepairAdvice::for_host(host, Repair::Disk(volume)).hint(None));
     }
-    refuse(format!("{host}: {fault}"), format!("on {host}: {}; then run the command again", fault.remedy))
+    let repair = Hint::repair(format!("on {host}: {}", fault.remedy));
+    refuse(format!("{host}: {fault}"), repair.and_run(same_command()))
 }
 
 /// Why the healthy members would reject a stopped member for its TLS files. A host that cannot be inspected is skipped,
@@ -150,7 +152,7 @@ impl Condition for NextStartIsSafe {
             if !self.prepared
                 && let Some(fault) = find_rejection_by_peers(host, service, observations)
             {
-                return refuse(fault.text, fault.hint.to_string());
+                return refuse(fault.text, fault.hint);
             }
         }
         Ok("nothing in its settings says otherwise".to_owned())

@@ -357,10 +357,8 @@ pub const SIGNS: &[Sign] = &[
     invalid_setting(&["error verifying flags"]),
     invalid_setting(&["invalid value \"", "for flag"]),
     fixable(&["bind: permission denied"], "etcd lacked permission to listen on a port", || {
-        Hint::when(
-            "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",
-            start_command(),
-        )
+        Hint::repair("For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}")
+            .and_run(start_command())
     }),
     rechecked(fixable(&["permission denied"], "etcd lacked permission to read or write a file", || {
         Hint::repair("On {host}: chown -R {user}: {data}")
