@@ -37,7 +37,7 @@ pub struct HostFault {
     pub host: String,
     pub basis: Basis,
     pub cause: String,
-    pub cure: String,
+    pub cure: Hint,
     /// The repair by hand and the start that follows it, with `{host}` for the hosts. Empty: no repair is known.
     pub repair: Hint,
     /// The host may have data that cannot be read until the fault is repaired.
@@ -49,7 +49,7 @@ pub struct HostFault {
 }
 
 impl HostFault {
-    pub fn new(host: &str, basis: Basis, cause: impl Into<String>, cure: impl Into<String>) -> Self {
+    pub fn new(host: &str, basis: Basis, cause: impl Into<String>, cure: impl Into<Hint>) -> Self {
         Self {
             host: host.to_owned(),
             basis,
@@ -67,9 +67,9 @@ impl HostFault {
         let is_filled_by_corrupt_data = has_corrupt_data && volume.is_filled_by_member();
         let cause = format!("the {} disk has {}", volume.name, volume.describe());
         let cure = if is_filled_by_corrupt_data {
-            format!("Move the corrupt data on {host} to the backup store with --old-data-to {TO_BACKUPS}")
+            Hint::repair(format!("Move the corrupt data on {host} to the backup store with --old-data-to {TO_BACKUPS}"))
         } else {
-            RepairAdvice::for_host(host, Repair::Disk(volume)).actions.on_one_line().to_string()
+            RepairAdvice::for_host(host, Repair::Disk(volume)).actions.on_one_line()
         };
         Self { is_filled_by_corrupt_data, ..Self::new(host, Basis::Guard, cause, cure) }
     }
@@ -81,14 +81,14 @@ impl HostFault {
             return self.clone();
         }
 
-        let cure = format!("Move the corrupt data to the backup store: {}", move_command([self.host.as_str()]));
+        let cure = Hint::when("Move the corrupt data to the backup store", move_command([self.host.as_str()]));
         Self { cure, is_filled_by_corrupt_data: false, ..self.clone() }
     }
 
     /// A host without a member whose etcd has none of the members' versions.
     pub fn of_other_version(host: &str, installed: Version, needed: Version) -> Self {
         let cause = format!("it has etcd {installed}, but the members have {needed}");
-        Self::new(host, Basis::Guard, cause, format!("Install etcd {needed} on {host}"))
+        Self::new(host, Basis::Guard, cause, Hint::repair(format!("Install etcd {needed} on {host}")))
     }
 
     pub fn is_certain(&self) -> bool {
@@ -114,7 +114,7 @@ impl HostFault {
         let mut links = Vec::from_iter(links);
         let mut faults = Vec::new();
         while let Some((host, link)) = find_suspect(&links) {
-            let cure = format!("Allow connections from {} to the peer port of {}", link.from, link.to);
+            let cure = Hint::repair(format!("Allow connections from {} to the peer port of {}", link.from, link.to));
             faults.push(Self::new(host, Basis::Guard, link.fault.clone().unwrap_or_default(), cure));
             links.retain(|other| other.from != host && other.to != host);
         }

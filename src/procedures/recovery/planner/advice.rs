@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::states::{Service, Situation};
-use super::{Basis, FirstRepair, Gap, GapAdvice, HostFault, Impasse, Planner, Sequence};
-use crate::base::hint::etcdops;
-use crate::base::quote::join;
+use super::text::prepend;
+use super::{Basis, FirstRepair, Gap, HostFault, Impasse, Planner, Sequence};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model;
@@ -17,7 +17,7 @@ use crate::procedures::recovery::assess::text::list;
 
 impl Planner<'_> {
     /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step.
-    pub(super) fn advise(self, impasse: Option<&Impasse>, stuck: Option<&Sequence>) -> Option<String> {
+    pub(super) fn advise(self, impasse: Option<&Impasse>, stuck: Option<&Sequence>) -> Option<Hint> {
         let assessment = self.assess();
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
@@ -25,29 +25,31 @@ impl Planner<'_> {
         let unmounted = self.find_unmounted_data(&situation);
         let is_mounted = |fault: &&HostFault| unmounted.as_ref().is_none_or(|mount| !mount.hosts.contains(&fault.host));
 
-        let mut lines: Vec<String> = unmounted.iter().map(FirstRepair::describe).collect();
-        lines.extend(self.list_repairs().iter().flat_map(describe_repair));
+        let mut lines: Vec<Hint> = unmounted.iter().map(FirstRepair::describe).collect();
+        lines.extend(self.list_repairs().iter().map(describe_repair));
         lines.extend(self.list_low_quotas());
         let curable =
             situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
-        lines.extend(HostFault::merge(curable.filter(is_mounted)).iter().map(HostFault::describe));
+        lines.extend(HostFault::merge(curable.filter(is_mounted)).iter().map(HostFault::to_hint));
         lines.extend(stuck.into_iter().flat_map(|sequence| self.describe_unused_hosts(&situation, sequence)));
         lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),
-            _ => advise_power_on(&assessment, self.cluster, &self.findings.known(self.record).members),
+            _ => {
+                advise_power_on(&assessment, self.cluster, &self.findings.known(self.record).members).map(Hint::repair)
+            }
         });
         if lines.is_empty() {
             lines.extend(stuck.and_then(|sequence| self.advise_more_hosts(sequence)));
         }
 
-        (!lines.is_empty()).then(|| lines.join("\n"))
+        (!lines.is_empty()).then(|| lines.into_iter().collect())
     }
 
     /// The stopped members that would restore quorum only to refuse all writes. Data that has the alarm already is
     /// defragmented instead.
-    pub(super) fn list_low_quotas(self) -> Vec<String> {
+    pub(super) fn list_low_quotas(self) -> Vec<Hint> {
         if self.findings.evidence.observed.quorum_verified {
             return Vec::new();
         }
@@ -62,40 +64,42 @@ impl Planner<'_> {
             let Some(service) = self.findings.services.get(host).filter(|service| service.is_down()) else { continue };
             let size = service.start_environment.database_size;
             if let Some(low) = size.and_then(|size| LowQuota::find(&service.config, size)) {
-                lines.push(format!("On {host}, {low}. First {} there, then run: etcdops recover", low.remedy));
+                let repair = Hint::repair(format!("On {host}, {low}. First {} there", low.remedy));
+                lines.push(repair.and_run(etcdops("recover")));
             }
         }
         lines
     }
 
     /// The faults that keep hosts from getting a member, except for those that the advice for the members names.
-    fn describe_unused_hosts(self, situation: &Situation, sequence: &Sequence) -> Vec<String> {
+    fn describe_unused_hosts(self, situation: &Situation, sequence: &Sequence) -> Vec<Hint> {
         let mut described: BTreeSet<&String> = situation.list_blocking_faults().map(|fault| &fault.host).collect();
         let faults = sequence.gaps.iter().flat_map(Gap::faults).chain(&self.findings.refused_hosts);
         let new = faults.filter(|fault| !fault.awaits_repair && described.insert(&fault.host));
-        let mut lines: Vec<String> = HostFault::merge(new).iter().map(HostFault::describe).collect();
+        let mut lines: Vec<Hint> = HostFault::merge(new).iter().map(HostFault::to_hint).collect();
 
         // Such a cluster is healthy, so nothing else says what the repair is for.
         if !lines.is_empty() && sequence.is_empty() && matches!(sequence.gaps.last(), Some(Gap::Hosts(_))) {
-            lines.insert(0, format!("The cluster has only {} of {} members.", sequence.voters.len(), sequence.size));
+            let size = format!("The cluster has only {} of {} members.", sequence.voters.len(), sequence.size);
+            lines.insert(0, size.into());
         }
         lines
     }
 
     /// The advice for a cluster that has used all its hosts, and is smaller than the inventory declares.
-    fn advise_more_hosts(self, sequence: &Sequence) -> Option<String> {
+    fn advise_more_hosts(self, sequence: &Sequence) -> Option<Hint> {
         let [gap @ Gap::Hosts(_)] = sequence.gaps.as_slice() else { return None };
-        let GapAdvice { text, command } = gap.advice(sequence.size, self.goal);
-        sequence.is_empty().then(|| format!("{} {text}: {command}", gap.describe()))
+        let advice = gap.advice(sequence.size, self.goal).to_hint();
+        sequence.is_empty().then(|| prepend(&gap.describe(), &advice))
     }
 
-    fn advise_network_repair(self, impasse: Option<&Impasse>) -> Option<String> {
+    fn advise_network_repair(self, impasse: Option<&Impasse>) -> Option<Hint> {
         let blocked: BTreeSet<&String> = self.findings.cuts.iter().map(|(_, to)| to).collect();
         if !blocked.is_empty() {
             let hosts = list(&Vec::from_iter(blocked));
-            return Some(format!(
+            return Some(Hint::repair(format!(
                 "Connections to the peer port of {hosts} are blocked. Open it in the firewall, or repair the network."
-            ));
+            )));
         }
 
         match impasse {
@@ -105,15 +109,16 @@ impl Planner<'_> {
     }
 
     /// The advice for a failure that is no fault of a host, and that a second full recovery would repeat.
-    pub(super) fn find_lasting_failure(self) -> Option<String> {
+    pub(super) fn find_lasting_failure(self) -> Option<Hint> {
         let attempts = &self.findings.failed_attempts;
         let has_defragmented_in_vain = attempts.iter().any(|attempt| attempt.stayed_full);
         if has_defragmented_in_vain && self.findings.is_out_of_space(&Sequence::default(), None) {
             let largest = self.findings.readable_data_dirs().map(|(_, data_dir)| data_dir.db_size).max();
             let raise =
                 etcdops("settings set").arg(quota::format_doubled_argument(largest.unwrap_or(quota::DEFAULT_QUOTA)));
-            return Some(format!(
-                "The database is still full. Delete keys or raise quota-backend-bytes first: {raise}"
+            return Some(Hint::when(
+                "The database is still full. Delete keys or raise quota-backend-bytes first",
+                raise,
             ));
         }
 
@@ -121,12 +126,13 @@ impl Planner<'_> {
             return None;
         }
         let found = attempts.first()?.wrong_data.as_ref()?;
-        Some(format!("The last run found unexpected data. {found} Compare the members first: etcdops health --deep"))
+        let compare = format!("The last run found unexpected data. {found} Compare the members first");
+        Some(Hint::when(compare, etcdops("health").arg("--deep")))
     }
 
     /// Advises to stop a cluster that was rolled back before an unread host is powered on. etcd starts with its host,
     /// and would then replace its data with that of the others.
-    fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
+    fn advise_stop(self, assessment: &Assessment<'_>) -> Option<Hint> {
         let unread = assessment.data_dirs().unread_hosts();
         if unread.is_empty() {
             return None;
@@ -134,29 +140,21 @@ impl Planner<'_> {
 
         let members = &self.findings.evidence.observed.members;
         let serving = members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
-        Some(format!(
-            "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
-             etcdops stop {} --accept quorum",
-            list(&unread),
-            join(serving.filter_map(|state| state.host.as_deref()))
-        ))
+        let stop = etcdops("stop").args(serving.filter_map(|state| state.host.as_deref())).args(["--accept", "quorum"]);
+        let risk = format!("{} may have the old data, and would overwrite it on joining.", list(&unread));
+        Some(Hint::when(format!("{risk} Before you power it on and repeat this command, run"), stop))
     }
 }
 
 /// The first line has the cause and the first action.
-fn describe_repair(repair: &RepairAdvice) -> Vec<String> {
+fn describe_repair(repair: &RepairAdvice) -> Hint {
     let cause = match repair.hosts.as_slice() {
         [] => format!("etcdops cannot query the members: {}.", repair.cause),
         hosts => format!("etcd cannot run on {}: {}.", list(hosts), repair.cause),
     };
 
-    let mut lines: Vec<String> = repair.hint(Some(etcdops("recover"))).lines().map(|line| line.to_string()).collect();
-    if let Some(first) = lines.first_mut() {
-        let lead = if first.starts_with("etcdops ") { "Run: " } else { "" };
-        *first = format!("{cause} {lead}{first}");
-    }
-    lines.extend(repair.facts.iter().cloned());
-    lines
+    let hint = prepend(&cause, &repair.hint(Some(etcdops("recover"))));
+    repair.facts.iter().fold(hint, Hint::line)
 }
 
 /// Names the hosts to power on, and how many are enough. `members`: the last known ones.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::states::{Service, Situation};
 use super::{Choice, Findings, Obstacle, Planner};
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::list_hosts_to_restore;
@@ -13,7 +13,7 @@ use crate::etcd_files::v2_export::V2Summary;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::lookups::sample_backup;
 use crate::op::{DataDirState, Fault};
-use crate::procedures::recovery::assess::text::{dead_flags, list};
+use crate::procedures::recovery::assess::text::{dead_args, list};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, BackupStanding, DataDirs, LaterWrites, RestoredBackup,
 };
@@ -108,7 +108,7 @@ impl BackupFound {
             what.push_str(&format!(", without {} (unreachable)", list(dead)));
         }
 
-        let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
+        let command = etcdops("recover").args(["--from-backup", &self.name]).args(dead_args(dead));
         let choice = Choice {
             dead: dead.to_vec(),
             v2: self.v2,
@@ -202,7 +202,7 @@ impl Findings {
             });
             if drops_v2_data || backup.v2_keys.is_some_and(|saved| saved.lacks_accounts) {
                 choice.accept.push("v2_data".to_owned());
-                choice.command.push_str(" --accept v2_data");
+                choice.add_args(["--accept", "v2_data"]);
             }
 
             let is_restored_on = |host: &str| backup.returns_to(host, cluster, &known.members, &dead);
@@ -252,10 +252,10 @@ fn refuse_if_doubtful(choice: &mut Choice, backup: &BackupFound, unmanaged: Unma
     if !risks_second_majority {
         let mut command = choice.command.clone();
         if backup.doubt.is_some() {
-            command.push_str(" --accept backup");
+            command = command.args(["--accept", "backup"]);
         }
         if unmanaged.is_some() {
-            command.push_str(" --accept strangers");
+            command = command.args(["--accept", "strangers"]);
         }
         choice.anyway = Some(command);
     }

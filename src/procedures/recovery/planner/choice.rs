@@ -6,6 +6,7 @@ use serde::{Serialize, Serializer};
 
 use super::FirstRepair;
 use super::obstacle::Obstacle;
+use crate::base::hint::{Command, Hint};
 use crate::procedures::recovery::assess::{Loss, LossSize};
 use crate::procedures::recovery::method::Method;
 
@@ -30,12 +31,13 @@ pub struct Choice {
     pub detail: Option<String>,
     #[serde(rename = "loses", serialize_with = "as_text")]
     pub loss: Loss,
-    pub command: String,
+    #[serde(serialize_with = "as_text")]
+    pub command: Command,
     /// Why it cannot be done as things are.
     pub refused: Option<Obstacle>,
     /// The command for an operator who knows better.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub anyway: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "as_optional_text")]
+    pub anyway: Option<Command>,
     /// Why it is not to be tried again, if it has just failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
@@ -74,7 +76,7 @@ pub struct Rank {
 
 impl Choice {
     /// An available option that loses no data.
-    pub(crate) fn new(method: Method, label: String, command: String) -> Self {
+    pub(crate) fn new(method: Method, label: String, command: Command) -> Self {
         Self {
             method,
             what: label.clone(),
@@ -106,6 +108,10 @@ impl Choice {
         Self { what, detail, ..self }
     }
 
+    pub(super) fn add_args<'a>(&mut self, args: impl IntoIterator<Item = &'a str>) {
+        self.command = std::mem::take(&mut self.command).args(args);
+    }
+
     pub fn rank(&self) -> Rank {
         Rank { is_last_resort: self.is_last_resort, loss: self.loss.size() }
     }
@@ -123,7 +129,7 @@ pub struct Choices {
     /// The full recovery, which is offered before all others. It may use spare hosts, so `--yes` never chooses it.
     pub full: Option<Choice>,
     /// An action of the operator that is better than all of them.
-    pub better: Option<String>,
+    pub better: Option<Hint>,
     /// The repair that comes before all of them. `better` describes it.
     pub repair: Option<FirstRepair>,
 }
@@ -160,9 +166,8 @@ impl Choices {
     /// Recommends this repair instead of any option. `--yes` may still try a start, because a log keeps showing a fault
     /// after its repair.
     pub fn put_first(&mut self, repair: FirstRepair) {
-        if !self.better.as_deref().is_some_and(|advice| repair.is_named_in(advice)) {
-            let lines = [Some(repair.describe()), self.better.take()];
-            self.better = Some(lines.into_iter().flatten().collect::<Vec<_>>().join("\n"));
+        if !self.better.as_ref().is_some_and(|advice| repair.is_named_in(&advice.to_string())) {
+            self.better = Some(repair.describe().line(self.better.take().unwrap_or_default()));
         }
 
         for choice in self.all.iter_mut().chain(&mut self.full) {
@@ -173,11 +178,8 @@ impl Choices {
     }
 
     /// Stops recommending the full recovery, and the single methods that `reason` also applies to.
-    pub fn withdraw(&mut self, reason: &str, is_affected: impl Fn(&Choice) -> bool) {
-        self.better = Some(match &self.better {
-            Some(earlier) => format!("{earlier}\n{reason}"),
-            None => reason.to_owned(),
-        });
+    pub fn withdraw(&mut self, reason: Hint, is_affected: impl Fn(&Choice) -> bool) {
+        self.better = Some(self.better.take().unwrap_or_default().line(reason));
 
         for choice in &mut self.all {
             if is_affected(choice) {
@@ -206,4 +208,11 @@ impl Choices {
 
 fn as_text<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(value)
+}
+
+fn as_optional_text<'a, S: Serializer>(
+    command: impl Into<Option<&'a Command>>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    command.into().map(Command::to_string).serialize(serializer)
 }

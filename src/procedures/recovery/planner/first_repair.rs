@@ -52,9 +52,9 @@ impl FirstRepair {
     }
 
     /// The causes on one line, followed by the step.
-    pub fn describe(&self) -> String {
+    pub fn describe(&self) -> Hint {
         let sentences: Vec<&str> = self.causes.iter().map(|cause| cause.sentence.as_str()).collect();
-        format!("{}\n{}", sentences.join(" "), self.hint.split_next_step().step)
+        Hint::text(sentences.join(" ")).line(self.hint.split_next_step().step)
     }
 
     pub(super) fn is_named_in(&self, text: &str) -> bool {

@@ -1,11 +1,11 @@
 //! Keeps a full recovery within one history, and has it save the writes of histories that have ended.
 
 use super::{BackupFound, Impasse, Planner, Sequence};
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberHealth, Observed};
+use crate::cluster::observed::MemberHealth;
 use crate::op::data_dir::{DataDirState, Relation};
-use crate::procedures::recovery::assess::text::dead_flags;
+use crate::procedures::recovery::assess::text::{Explanation, dead_args};
 use crate::procedures::recovery::assess::{Assessment, HistoryOption, Loss, OtherLoss, Rival, choose_history};
 
 impl Planner<'_> {
@@ -67,7 +67,7 @@ impl Planner<'_> {
             if let Some((host, data_dir)) = source {
                 histories.insert(0, Rival::on(host, data_dir));
             }
-            return Err(Impasse::Histories(choose_history(self.list_history_options(&histories, backup))));
+            return Err(Impasse::Histories(self.explain_histories(&histories, backup)));
         }
 
         self.note_unverified_data(assessment, &kept, sequence);
@@ -96,17 +96,37 @@ impl Planner<'_> {
         would_be_mixed || data_dir.relation_to(kept) == Relation::Diverged
     }
 
+    /// The choice between the histories. To keep the serving one, the others are also saved and fenced.
+    fn explain_histories(self, histories: &[Rival], backup: Option<&BackupFound>) -> Explanation {
+        let explanation = choose_history(self.list_history_options(histories, backup));
+        if self.findings.evidence.observed.is_forked() {
+            return explanation;
+        }
+
+        let add_removals = |(index, line): (usize, Hint)| {
+            let Some(kept) = histories.get(index).filter(|history| self.is_served(history)) else { return line };
+            let other_hosts = histories.iter().filter(|other| *other != kept).flat_map(|other| &other.hosts);
+            other_hosts.fold(line, |line, host| line + "; " + etcdops("remove-member").arg(host))
+        };
+        let hint: Hint = explanation.hint.lines().enumerate().map(add_removals).collect();
+        Explanation { hint, ..explanation }
+    }
+
+    fn is_served(self, history: &Rival) -> bool {
+        history.hosts.iter().any(|host| self.serves(host))
+    }
+
     /// One option for each history, followed by one for the backup that the sequence would restore.
     fn list_history_options(self, histories: &[Rival], backup: Option<&BackupFound>) -> Vec<HistoryOption> {
         let dead = &self.goal.dead;
 
         let mut options = Vec::new();
         for history in histories {
-            if history.hosts.iter().any(|host| self.serves(host)) {
-                let other_hosts = histories.iter().filter(|other| *other != history).flat_map(|other| &other.hosts);
+            if self.is_served(history) {
+                let is_forked = self.findings.evidence.observed.is_forked();
                 options.push(HistoryOption {
                     label: format!("the serving cluster (revision {})", history.revision),
-                    command: keep_serving(&self.findings.evidence.observed, other_hosts),
+                    command: etcdops("health").args((!is_forked).then_some("--accept-state")),
                 });
             } else {
                 options.push(history.option(dead));
@@ -116,7 +136,7 @@ impl Planner<'_> {
         if let Some(backup) = backup {
             options.push(HistoryOption {
                 label: format!("the backup (revision {})", backup.data.revision),
-                command: format!("etcdops recover --from-backup {}{}", quote(&backup.name), dead_flags(dead)),
+                command: etcdops("recover").args(["--from-backup", &backup.name]).args(dead_args(dead)),
             });
         }
         options
@@ -171,15 +191,6 @@ fn needs_saving(data_dir: &DataDirState, kept: &DataDirState) -> bool {
     data_dir.has_unit && data_dir.revision > 1 && data_dir.relation_to(kept).proof().is_none()
 }
 
-/// The commands that confirm the serving history, and save and fence the others.
-fn keep_serving<'h>(observed: &Observed, others: impl Iterator<Item = &'h String>) -> String {
-    if observed.is_forked() {
-        return "etcdops health".to_owned();
-    }
-    let removals = others.map(|host| format!("; etcdops remove-member {}", quote(host)));
-    format!("etcdops health --accept-state{}", removals.collect::<String>())
-}
-
 /// Refuses if directories of this cluster that were moved aside lose fewer revisions than the planned method.
 pub(super) fn check_set_aside(
     assessment: &Assessment<'_>,
@@ -194,10 +205,8 @@ pub(super) fn check_set_aside(
 
     // Whoever has restored data by hand may have moved the old directories aside on purpose.
     if assessment.data_dirs().states().any(DataDirState::is_restored_by_hand) {
-        let option = |label: &str, flag: &str| HistoryOption {
-            label: label.to_owned(),
-            command: format!("etcdops recover {flag}"),
-        };
+        let option =
+            |label: &str, flag: &str| HistoryOption { label: label.to_owned(), command: etcdops("recover").arg(flag) };
         let options = [option("the restore", "--start"), option("the old directories", "--put-back")];
         return Err(Impasse::Histories(choose_history(options)));
     }

@@ -85,7 +85,7 @@ impl<'a> Planner<'a> {
     /// The most certain fault of this host.
     fn find_fault(self, host: &str, service: &ServiceState, repairs: &[RepairAdvice]) -> Option<HostFault> {
         if self.goal.without.iter().any(|name| name == host) {
-            return Some(HostFault::new(host, Basis::Operator, "", ""));
+            return Some(HostFault::new(host, Basis::Operator, "", Hint::default()));
         }
         if let Some(repair) = repairs.iter().find(|repair| repair.hosts.iter().any(|name| name == host)) {
             let fault = HostFault::new(host, Basis::StartCheck, &repair.cause, join_lines(&repair.hint(None)));
@@ -108,7 +108,7 @@ impl<'a> Planner<'a> {
     fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let fault = |cause: &str, cure: &str| HostFault {
             repair: Hint::repair(format!("On {HOST}: {cure}")).then(start_command()),
-            ..HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"))
+            ..HostFault::new(host, Basis::StartCheck, cause, Hint::repair(format!("On {host}: {cure}")))
         };
 
         if let Some(unit) = &service.unit.masked {
@@ -189,7 +189,7 @@ impl<'a> Planner<'a> {
         }
 
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
-        let cure = format!("For details: etcdops runs show {}", attempt.run);
+        let cure = Hint::when("For details", etcdops("runs show").arg(&attempt.run));
         Some(HostFault::new(host, Basis::FailedRun, cause, cure))
     }
 
@@ -199,7 +199,7 @@ impl<'a> Planner<'a> {
         self.findings.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost)).collect()
     }
 
-    fn describe_cure(self, host: &str, service: &ServiceState, reason: &Explanation) -> String {
+    fn describe_cure(self, host: &str, service: &ServiceState, reason: &Explanation) -> Hint {
         // `start` refuses a host that is fenced or has lost its data.
         let can_start = self.has_intact_data(host) && !service.changes.fenced;
         let replace_start = |command: &Command| {
@@ -234,7 +234,13 @@ impl<'a> Planner<'a> {
     }
 }
 
-fn join_lines(hint: &Hint) -> String {
-    let lines: Vec<String> = hint.lines().map(|line| line.to_string().trim_end_matches('.').to_owned()).collect();
-    lines.join("; ")
+/// The hint on one line, without the full stops of its lines.
+fn join_lines(hint: &Hint) -> Hint {
+    let trim = |line: Hint| {
+        if !line.to_string().ends_with('.') {
+            return line;
+        }
+        line.map(|text| text.trim_end_matches('.').to_owned(), Command::clone)
+    };
+    hint.lines().map(trim).collect::<Hint>().on_one_line()
 }

@@ -158,7 +158,7 @@ impl<'a> Planner<'a> {
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));
         let taken = backup.map(|backup| format!("the backup from {}", backup.taken.strftime("%b %d %H:%M UTC")));
         let detail = sequence.describe(&taken.unwrap_or_default());
-        let choice = Choice::new(Method::Full, sequence.label(), goal.command()).with_detail(Some(detail));
+        let choice = Choice::new(Method::Full, sequence.label(), goal.to_command()).with_detail(Some(detail));
 
         // Only the operator may give up a host.
         let gives_up_more_hosts = goal != *self.goal;

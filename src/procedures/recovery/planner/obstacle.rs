@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Serialize, Serializer};
 
 use super::{Basis, HostFault};
+use crate::base::hint::etcdops;
 use crate::cluster::model;
 use crate::cluster::observed::Symptom;
 use crate::procedures::recovery::assess::text::{self, list};
@@ -42,8 +43,8 @@ impl fmt::Display for Obstacle {
             Self::Start(obstacle) => describe_start_obstacle(obstacle),
             Self::NothingStopped(hosts) => format!(
                 "{} run already and may still be electing a leader. If that lasts, check for expired certificates, a firewall between \
-                 the peer ports or stuck disks: etcdops health",
-                list(hosts)
+                 the peer ports or stuck disks: {}",
+list(hosts), etcdops("health")
             ),
             Self::Survivor { host, obstacle } => describe_survivor_obstacle(host, obstacle),
             Self::HostUnusable(Unread { host, error }) if error.symptom.is_some_and(Symptom::is_failed_login) => {

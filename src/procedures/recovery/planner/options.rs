@@ -2,11 +2,11 @@
 
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
 use super::{Basis, Choice, Impasse, Obstacle, Planner, Sequence};
+use crate::base::hint::etcdops;
 use crate::base::humanize::format_count;
-use crate::base::quote::quote;
 use crate::base::sort::StableSort;
 use crate::op::data_dir::DataDirState;
-use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
+use crate::procedures::recovery::assess::text::{dead_args, list, peer_urls_gone, without_args};
 use crate::procedures::recovery::assess::{
     Assessment, OldData, OtherLoss, RestoreReason, StartObstacle, SurvivorRequest,
 };
@@ -41,7 +41,7 @@ impl Planner<'_> {
 
             let declared: Vec<String> =
                 self.goal.dead.iter().filter(|host| !choice.dead.contains(host)).cloned().collect();
-            choice.command.push_str(&dead_flags(&declared));
+            choice.add_args(dead_args(&declared));
         }
         all.stable_sort_by_key(Choice::rank);
 
@@ -172,7 +172,7 @@ impl Planner<'_> {
             Ok(_) => None,
         };
 
-        let choice = Choice::new(Method::Start, label, "etcdops recover --start".to_owned()).with_detail(detail);
+        let choice = Choice::new(Method::Start, label, etcdops("recover").arg("--start")).with_detail(detail);
         Choice { loss: start.loss, refused, failed, starts: start.stopped, ..choice }
     }
 
@@ -196,7 +196,7 @@ impl Planner<'_> {
         };
         let obstacle = assessment.survivor_obstacle(request);
 
-        let command = format!("etcdops recover --force-new-cluster {}{}", quote(host), dead_flags(&dead));
+        let command = etcdops("recover").args(["--force-new-cluster", host]).args(dead_args(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
         Choice {
             loss: assessment.survivor_loss(data_dir),
@@ -229,7 +229,7 @@ impl Planner<'_> {
         if can_leave_out_hosts {
             let others = situation.list_blocking_faults().filter(|fault| !choice.starts.contains(&fault.host));
             choice.without = others.map(|fault| fault.host.clone()).collect();
-            choice.command.push_str(&without_flags(&choice.without));
+            choice.command = choice.command.clone().args(without_args(&choice.without));
 
             let voters = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
             let leaves_no_voter = voters.iter().all(|host| choice.without.contains(host));
@@ -350,7 +350,7 @@ fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> 
 
 fn offer_restore(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {
     let dead = list_absent_hosts(assessment, data_dir);
-    let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
+    let command = etcdops("recover").args(["--from-copy", host]).args(dead_args(&dead));
     let label = format!("Restore from the {} on {host}", if data_dir.database_intact { "database" } else { "WAL" });
     Choice {
         loss: assessment.restore_loss(data_dir),
@@ -390,7 +390,7 @@ fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
     Some(Choice {
         loss: assessment.salvage_loss(),
         what: format!("Salvage the corrupt data on {}", list(&hosts)),
-        ..Choice::new(method, "Salvage the corrupt data".to_owned(), "etcdops recover --salvage".to_owned())
+        ..Choice::new(method, "Salvage the corrupt data".to_owned(), etcdops("recover").arg("--salvage"))
     })
 }
 

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
-use super::{Basis, Goal, HostFault};
+use super::{Basis, GapAdvice, Goal, HostFault};
 use crate::base::sort::StableSort;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::Explanation;
@@ -205,8 +205,8 @@ impl Sequence {
             ("without", json!(self.without)),
             ("spares", json!(self.spares)),
             ("warnings", json!(self.warnings())),
-            ("advice", json!(advice.as_ref().map(|advice| &advice.text))),
-            ("advice_command", json!(advice.as_ref().map(|advice| &advice.command))),
+            ("advice", json!(advice.as_ref().map(GapAdvice::format_lead))),
+            ("advice_command", json!(advice.as_ref().map(|advice| advice.command.to_string()))),
         ]
     }
 }

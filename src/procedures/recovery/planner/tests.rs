@@ -28,7 +28,17 @@ impl Findings {
     }
 }
 
+impl Choices {
+    fn advice(&self) -> Option<String> {
+        self.better.as_ref().map(ToString::to_string)
+    }
+}
+
 impl Choice {
+    fn anyway_text(&self) -> Option<String> {
+        self.anyway.as_ref().map(ToString::to_string)
+    }
+
     fn loses(&self) -> String {
         self.loss.to_string()
     }
@@ -136,10 +146,13 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
     // They may only be booting.
     assert_eq!(choices.recommended, None);
     assert_eq!(
-        choices.better.as_deref(),
+        choices.advice().as_deref(),
         Some("Start etcd-1 or etcd-3 if you can. Either one restores quorum without data loss.")
     );
-    assert_eq!(choices.all[1].command, "etcdops recover --force-new-cluster etcd-2 --dead etcd-1 --dead etcd-3");
+    assert_eq!(
+        choices.all[1].command.to_string(),
+        "etcdops recover --force-new-cluster etcd-2 --dead etcd-1 --dead etcd-3"
+    );
 }
 
 /// After a power cut their disks were not mounted: the hosts respond, and look empty.
@@ -223,7 +236,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let choices = mute.choices(&cluster(), &[backup(1)], None);
     assert!(choices.all.iter().any(|choice| choice.refused.is_none()));
     assert_eq!(choices.recommended, None, "a backup would lose what is only fenced");
-    assert_contains(&choices.better.unwrap(), "Start etcd-1 if you can, so that the data");
+    assert_contains(&choices.advice().unwrap(), "Start etcd-1 if you can, so that the data");
     // It responds, and would not be taken for dead.
     let mut masked = mute;
     let reason = "its unit is masked: systemctl unmask etcd.service";

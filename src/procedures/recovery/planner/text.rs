@@ -3,17 +3,12 @@
 use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::format_count;
-use crate::base::quote::join;
 use crate::op::host::old_data_dirs::TO_BACKUPS;
-use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, list};
+use crate::procedures::recovery::assess::text::{Explanation, list, menu_hint};
 use crate::procedures::recovery::method::Method;
 
 impl Goal {
     /// The command line of the full recovery.
-    pub fn command(&self) -> String {
-        self.to_command().to_string()
-    }
-
     pub fn to_command(&self) -> Command {
         let mut command = etcdops("recover").arg("--full");
         for host in &self.dead {
@@ -40,10 +35,42 @@ impl HostFault {
         }
     }
 
-    /// The cause and the cure.
+    /// The cause and the cure, for a message.
     pub fn describe(&self) -> String {
-        format!("{}. {}", self.summarize().trim_end_matches('.'), self.cure).trim_end().to_owned()
+        self.to_hint().to_string()
     }
+
+    /// The cause and the cure.
+    pub fn to_hint(&self) -> Hint {
+        prepend(&format!("{}.", self.summarize().trim_end_matches('.')), &self.cure)
+    }
+}
+
+/// The hint with a sentence at the start of its first line.
+pub(super) fn prepend(sentence: &str, hint: &Hint) -> Hint {
+    let mut lines = hint.lines().filter(|line| !line.to_string().is_empty());
+    let Some(first) = lines.next() else { return Hint::text(sentence) };
+
+    let lead = Hint::text(format!("{sentence} "));
+    let joined = if let Some(command) = first.first_step() {
+        Hint::when(lead + "Run", command.clone())
+    } else if let Some((condition, command)) = split_condition(&first) {
+        Hint::when(lead + condition, command)
+    } else if let Some(repair) = first.repair_before_command().filter(|repair| !repair.is_empty())
+        && let Some(command) = first.steps().next()
+    {
+        (lead + repair).and_run(command.clone())
+    } else {
+        lead + &first
+    };
+    lines.fold(joined, Hint::line)
+}
+
+/// The two parts of a hint that is `condition: command`, and has no other command.
+fn split_condition(hint: &Hint) -> Option<(String, Command)> {
+    let is_simple = hint.lines().count() == 1 && hint.commands().count() == 1;
+    let command = hint.command_to_run_now().filter(|_| is_simple)?;
+    Some((hint.suggestions().pop()?.when?, command.clone()))
 }
 
 fn list_hosts(faults: &[HostFault]) -> String {
@@ -51,30 +78,24 @@ fn list_hosts(faults: &[HostFault]) -> String {
 }
 
 /// The cure if the hosts share one, and otherwise their names. `again`: the command that follows a manual repair.
-fn advise_repair(faults: &[HostFault], again: &str) -> GapAdvice {
-    let cures: Vec<String> = HostFault::merge(faults).into_iter().map(|fault| fault.cure).collect();
-    let after = |repair: &str| GapAdvice { text: format!("{repair}, then run"), command: again.to_owned() };
-
-    if let [cure] = cures.as_slice()
-        && !cure.is_empty()
-    {
-        let hint = Hint::parse(cure);
-        if hint.commands().next().is_none() {
-            return after(cure.trim_end_matches('.'));
+fn advise_repair(faults: &[HostFault], again: Command) -> GapAdvice {
+    if let [HostFault { cure, .. }] = HostFault::merge(faults).as_slice() {
+        let text = cure.to_string();
+        if !text.is_empty() && cure.commands().next().is_none() {
+            return GapAdvice::after_repair(text.trim_end_matches('.').to_owned(), again);
         }
         // `clean` is the repair itself. Other commands in a cure only follow one.
-        if let Some(clean) = hint.command_to_run_now().filter(|command| command.name() == "clean")
-            && let Some(text) = cure.strip_suffix(&format!(": {clean}"))
-        {
-            return GapAdvice { text: text.to_owned(), command: clean.to_string() };
+        if let Some((condition, clean)) = split_condition(cure).filter(|(_, command)| command.name() == "clean") {
+            return GapAdvice::when(condition, clean);
         }
     }
-    after(&format!("Repair {}", list_hosts(faults)))
+    GapAdvice::after_repair(format!("Repair {}", list_hosts(faults)), again)
 }
 
-/// Adds a full stop, unless the text ends with a command to paste.
-fn end_sentence(text: String) -> String {
-    let is_closed = text.ends_with('.') || Hint::parse(&text).steps().next().is_some();
+/// Adds a full stop, unless the hint ends with a command to paste.
+fn end_sentence(hint: &Hint) -> String {
+    let text = hint.to_string();
+    let is_closed = text.ends_with('.') || hint.commands().last().is_some_and(|last| text.ends_with(&last.to_string()));
     if is_closed { text } else { text + "." }
 }
 
@@ -154,9 +175,9 @@ impl Sequence {
 
         if !self.salvageable.is_empty() {
             warnings.push(format!(
-                "The corrupt data on {} may have newer writes. To read what is left of it instead: etcdops recover --salvage {}",
+                "The corrupt data on {} may have newer writes. To read what is left of it instead: {}",
                 list(&self.salvageable),
-                self.salvageable.join(",")
+                etcdops("recover").arg("--salvage").arg(self.salvageable.join(","))
             ));
         }
 
@@ -179,9 +200,30 @@ impl Sequence {
 /// What closes a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GapAdvice {
-    /// A sentence that leads up to the command.
-    pub text: String,
-    pub command: String,
+    /// The condition of the command, or the repair that precedes it.
+    text: String,
+    is_repair: bool,
+    pub command: Command,
+}
+
+impl GapAdvice {
+    fn when(text: String, command: Command) -> Self {
+        Self { text, is_repair: false, command }
+    }
+
+    fn after_repair(text: String, command: Command) -> Self {
+        Self { text, is_repair: true, command }
+    }
+
+    /// The sentence that leads up to the command.
+    pub(super) fn format_lead(&self) -> String {
+        if self.is_repair { format!("{}, then run", self.text) } else { self.text.clone() }
+    }
+
+    pub fn to_hint(&self) -> Hint {
+        let command = self.command.clone();
+        if self.is_repair { Hint::repair(&self.text).and_run(command) } else { Hint::when(&self.text, command) }
+    }
 }
 
 impl Gap {
@@ -192,7 +234,7 @@ impl Gap {
             Self::CutOff(hosts) => format!("{} cut off from the other members.", list_with_verb(hosts)),
             Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", list_with_verb(hosts)),
             Self::DiskFull(faults) | Self::Faulty(faults) => {
-                let sentences = HostFault::merge(faults).into_iter().map(|fault| end_sentence(fault.describe()));
+                let sentences = HostFault::merge(faults).into_iter().map(|fault| end_sentence(&fault.to_hint()));
                 sentences.collect::<Vec<_>>().join(" ")
             }
             Self::Hosts(1) => "1 more host is needed.".to_owned(),
@@ -202,36 +244,33 @@ impl Gap {
 
     /// `size`: the number of voters at full strength.
     pub fn advice(&self, size: usize, goal: &Goal) -> GapAdvice {
-        let again = Goal { dead: Vec::new(), ..goal.clone() }.command();
+        let again = Goal { dead: Vec::new(), ..goal.clone() }.to_command();
         match self {
             Self::Unreachable(hosts) => {
                 let pronoun = if hosts.len() == 1 { "it" } else { "them" };
-                GapAdvice {
-                    text: format!("Start {} if you can. To declare {pronoun} dead", list(hosts)),
-                    command: goal.with_dead(hosts).command(),
-                }
+                GapAdvice::when(
+                    format!("Start {} if you can. To declare {pronoun} dead", list(hosts)),
+                    goal.with_dead(hosts).to_command(),
+                )
             }
-            Self::Unmanaged(hosts) => GapAdvice {
-                text: format!("Restore access to {}", list(hosts)),
-                command: "etcdops config check".to_owned(),
-            },
+            Self::Unmanaged(hosts) => {
+                GapAdvice::when(format!("Restore access to {}", list(hosts)), etcdops("config check"))
+            }
             Self::CutOff(hosts) => {
-                GapAdvice { text: format!("Repair the peer connections of {}, then run", list(hosts)), command: again }
+                GapAdvice::after_repair(format!("Repair the peer connections of {}", list(hosts)), again)
             }
-            Self::DiskFull(faults) if faults.iter().all(|fault| fault.is_filled_by_corrupt_data) => GapAdvice {
-                text: format!("Move the corrupt data on {} to the backup store", list_hosts(faults)),
-                command: Goal { dead: Vec::new(), old_data_to: Some(TO_BACKUPS.to_owned()), ..goal.clone() }.command(),
-            },
-            Self::Unhealthy(hosts) => {
-                GapAdvice { text: format!("Find the fault on {}", list(hosts)), command: "etcdops health".to_owned() }
-            }
-            Self::DiskFull(faults) | Self::Faulty(faults) => advise_repair(faults, &again),
+            Self::DiskFull(faults) if faults.iter().all(|fault| fault.is_filled_by_corrupt_data) => GapAdvice::when(
+                format!("Move the corrupt data on {} to the backup store", list_hosts(faults)),
+                Goal { dead: Vec::new(), old_data_to: Some(TO_BACKUPS.to_owned()), ..goal.clone() }.to_command(),
+            ),
+            Self::Unhealthy(hosts) => GapAdvice::when(format!("Find the fault on {}", list(hosts)), etcdops("health")),
+            Self::DiskFull(faults) | Self::Faulty(faults) => advise_repair(faults, again),
             Self::Hosts(count) => {
                 let hosts = format_count(*count as u64, "host", "hosts");
-                GapAdvice {
-                    text: format!("Install etcd on {hosts}, list each under `hosts:` in the inventory, then run"),
-                    command: format!("etcdops converge --members {size}"),
-                }
+                GapAdvice::after_repair(
+                    format!("Install etcd on {hosts}, list each under `hosts:` in the inventory"),
+                    etcdops("converge").arg("--members").arg(size),
+                )
             }
         }
     }
@@ -243,52 +282,50 @@ impl Impasse {
         match self {
             Self::Unreachable(hosts) => Explanation::new(
                 format!("{} unreachable and may have the newest data", list_with_verb(hosts)),
-                format!(
-                    "start {} if you can, then run: {}\nif gone for good: {}",
-                    list(hosts),
-                    goal.command(),
-                    goal.with_dead(hosts).command()
-                ),
+                Hint::repair(format!("start {} if you can", list(hosts)))
+                    .and_run(goal.to_command())
+                    .otherwise(Hint::when("if gone for good", goal.with_dead(hosts).to_command())),
             ),
             Self::Unmanaged(hosts) => Explanation::new(
                 format!("etcdops cannot inspect or control etcd on {}, which may have the newest data", list(hosts)),
-                format!("test the connection: etcdops config check\n{MENU_HINT}"),
+                Hint::when("test the connection", etcdops("config check")).line(menu_hint()),
             ),
             Self::Faulty(faults) => Explanation::new(
                 HostFault::merge(faults).iter().map(HostFault::summarize).collect::<Vec<_>>().join("; "),
-                format!(
-                    "{}\nthen run: {}",
-                    HostFault::merge(faults).into_iter().map(|fault| fault.cure).collect::<Vec<_>>().join("\n"),
-                    goal.command()
-                ),
+                HostFault::merge(faults)
+                    .into_iter()
+                    .map(|fault| fault.cure)
+                    .collect::<Hint>()
+                    .line(Hint::after("then run", goal.to_command())),
             ),
             Self::NoLeader(hosts) => Explanation::new(
                 format!("{} running with intact data, but no leader is elected", list_with_verb(hosts)),
-                format!(
-                    "Check that the members can reach each other's peer ports: etcdops logs {}\nTo continue with one of them: {}",
-                    join(hosts),
-                    goal.without_hosts(hosts.iter().skip(1)).command()
-                ),
+                Hint::when("Check that the members can reach each other's peer ports", etcdops("logs").args(hosts))
+                    .otherwise(Hint::when(
+                        "To continue with one of them",
+                        goal.without_hosts(hosts.iter().skip(1)).to_command(),
+                    )),
             ),
             Self::NoData => {
-                Explanation::new("no data directory is usable, and no backup is used by default", MENU_HINT)
+                Explanation::new("no data directory is usable, and no backup is used by default", menu_hint())
             }
             Self::NoHost => {
-                Explanation::new("no reachable host has etcd and enough disk space", "etcdops config check")
+                Explanation::new("no reachable host has etcd and enough disk space", etcdops("config check"))
             }
             Self::Disputed => Explanation::new(
                 "it is serving, but it is unknown which data is correct",
-                format!("{MENU_HINT}\nto keep the data that it serves: etcdops health --accept-state"),
+                menu_hint()
+                    .line(Hint::when("to keep the data that it serves", etcdops("health").arg("--accept-state"))),
             ),
             Self::Unsettled => Explanation::new(
                 "it may have a leader, but no read succeeds from here",
-                "wait a few seconds, then run: etcdops health",
+                Hint::text("wait a few seconds").and_run(etcdops("health")),
             ),
             Self::Histories(choice) => choice.clone(),
-            Self::SeveralClusters => Explanation::new("the hosts have data of several clusters", MENU_HINT),
+            Self::SeveralClusters => Explanation::new("the hosts have data of several clusters", menu_hint()),
             Self::SetAside => Explanation::new(
                 "the newest data is in directories that were moved aside",
-                format!("etcdops recover --put-back, then: {}", goal.command()),
+                Hint::after(etcdops("recover").arg("--put-back") + ", then", goal.to_command()),
             ),
         }
     }

@@ -15,7 +15,7 @@ fn restore_skips_only_hosts_that_are_gone() {
     let gone = found(&[Some(empty()), None, None]);
     let choice = from_backup(&gone, &[backup(1)]).remove(0);
     assert_eq!(choice.refused, None);
-    assert_eq!(choice.command, "etcdops recover --from-backup b1 --dead etcd-2 --dead etcd-3");
+    assert_eq!(choice.command.to_string(), "etcdops recover --from-backup b1 --dead etcd-2 --dead etcd-3");
     assert_eq!(choice.dead, ["etcd-2", "etcd-3"]);
     assert!(choice.what.ends_with("without etcd-2 and etcd-3 (unreachable)"), "{}", choice.what);
 
@@ -80,7 +80,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     let strange = BackupFound { members: member_data(1, 1, 1).members, ..backup(1) };
     let choice = new.choices(&cluster, &[strange], None).all.remove(1);
     let anyway = "etcdops recover --from-backup b1 --accept strangers";
-    assert_eq!(choice.anyway.as_deref(), Some(anyway));
+    assert_eq!(choice.anyway_text().as_deref(), Some(anyway));
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
     let choices = from_backup(&held, &[v2, backup(1)]);
     assert!(choices[0].v2 && choices[0].accept.is_empty() && !choices[0].loses().contains("v2 API"));
     assert!(choices[1].loses().ends_with("all data of the v2 API"), "{}", choices[1].loses());
-    assert_eq!(choices[1].command, "etcdops recover --from-backup b1 --accept v2_data");
+    assert_eq!(choices[1].command.to_string(), "etcdops recover --from-backup b1 --accept v2_data");
     let none = found(&[Some(old(false)), Some(old(false)), Some(old(false))]);
     let strange = BackupFound {
         doubt: Some("it is another's".to_owned()),
@@ -101,13 +101,13 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
     };
     let choice = from_backup(&none, &[strange]).remove(0);
     assert_eq!(choice.refusal().as_deref(), Some("it is another's"));
-    assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup b1 --accept backup"));
+    assert_eq!(choice.anyway_text().as_deref(), Some("etcdops recover --from-backup b1 --accept backup"));
     assert!(
         choice.loses().ends_with("Check the backup: it holds 1 key. Check the backup: 2 entries are missing."),
         "{}",
         choice.loses()
     );
-    assert_eq!(choice.command, "etcdops recover --from-backup b1");
+    assert_eq!(choice.command.to_string(), "etcdops recover --from-backup b1");
 }
 
 /// Data restored below a mount point is hidden once the disk is mounted, and the old cluster is back.
@@ -132,7 +132,7 @@ fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
     let choice = from_backup(&empty, &backups).remove(0);
     let refused = choice.refusal().unwrap();
     assert!(refused.contains("is of cluster 1a"), "{refused}");
-    assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup old --accept backup"));
+    assert_eq!(choice.anyway_text().as_deref(), Some("etcdops recover --from-backup old --accept backup"));
 
     let mut restored = known;
     restored.earlier.add(Some(Id(0x1a)), &[]);

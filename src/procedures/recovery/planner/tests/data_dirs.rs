@@ -7,7 +7,7 @@ use crate::op::data_dir::SetAsideData;
 
 fn recommended(choices: &Choices) -> Option<(&str, &str, String)> {
     let choice = &choices.all[choices.recommended?];
-    Some((choice.method.name(), choice.command.as_str(), choice.loses()))
+    Some((choice.method.name(), &*choice.command.to_string().leak(), choice.loses()))
 }
 
 /// The data of member `number` that was moved aside.
@@ -275,7 +275,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     assert_eq!(all.revision_drop(&cluster(), None), None);
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
     let choices = all.choices(&cluster(), &[], Some(&record));
-    let better = choices.better.unwrap();
+    let better = choices.advice().unwrap();
     assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum");
 }
 
@@ -364,7 +364,7 @@ fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
         let choices = off.choices(&cluster(), &backups, record);
         assert_eq!((list_methods(&choices), choices.recommended), (vec!["from-backup"], None));
     }
-    let better = off.choices(&cluster(), &[], Some(&record)).better.unwrap();
+    let better = off.choices(&cluster(), &[], Some(&record)).advice().unwrap();
     assert_contains(&better, "Start etcd-2 if you can. No other host has intact data");
 
     // Once it is on, it is the survivor, whatever cluster the settings of the first one name.
@@ -382,7 +382,7 @@ fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
 fn no_loss_is_claimed_only_if_all_hosts_have_their_data() {
     let better = |third| {
         let choices = found(&[Some(member_data(1, 9, 9)), None, third]).choices(&cluster(), &[], None);
-        choices.better.unwrap()
+        choices.advice().unwrap()
     };
     assert_contains(&better(None), "Either one restores quorum without data loss");
     assert_contains(&better(Some(empty())), "loses only the writes that no host but etcd-3 had");
@@ -424,7 +424,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let put_back = choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap();
     assert_eq!(put_back.loses(), "writes that only cluster 9 has, which may be newer");
     assert_contains(&put_back.what, "the old data of cluster 8 (revision 50, last written 1970-01-01 00:00 UTC)");
-    assert_contains(&put_back.command, " --of-cluster 8");
+    assert_contains(&put_back.command.to_string(), " --of-cluster 8");
     assert_eq!(choices.recommended, None, "a person decides");
 }
 
@@ -433,6 +433,6 @@ fn containers_without_a_unit_are_restored_from_the_survivor_instead_of_forced() 
     let survivor = DataDirState { database_intact: true, consistent_index: 9, ..member_data(2, 9, 9) };
     let all = Findings { has_fixed_settings: true, ..found(&[Some(empty()), Some(survivor), Some(empty())]) };
     let choices = all.choices(&cluster(), &[], None);
-    let commands: Vec<&str> = choices.all[1..].iter().map(|choice| choice.command.as_str()).collect();
+    let commands: Vec<String> = choices.all[1..].iter().map(|choice| choice.command.to_string()).collect();
     assert_eq!(commands, ["etcdops recover --from-copy etcd-2"]);
 }

@@ -25,13 +25,13 @@ fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended()
     let choices = with_upgrade_backup(&findings, &LastKnownState::default());
     let open: Vec<&Choice> = choices.possible().collect();
     assert_eq!(open.iter().map(|choice| choice.method.name()).collect::<Vec<_>>(), ["from-backup", "salvage"]);
-    assert_eq!(open[0].command, format!("etcdops recover --from-backup etcd-1:{PATH}"));
+    assert_eq!(open[0].command.to_string(), format!("etcdops recover --from-backup etcd-1:{PATH}"));
     assert_eq!((open[0].loss.revisions, choices.recommended), (85, None));
 
     let other = LastKnownState { cluster_id: Some(Id(10)), ..LastKnownState::default() };
     let choices = with_upgrade_backup(&findings, &other);
     let refused = choices.all.iter().find(|choice| choice.method.name() == "from-backup").unwrap();
-    assert!(refused.refused.is_some() && refused.anyway.as_ref().unwrap().contains("--accept backup"), "{refused:?}");
+    assert!(refused.refused.is_some() && refused.anyway_text().unwrap().contains("--accept backup"), "{refused:?}");
 }
 
 #[test]
@@ -45,5 +45,5 @@ fn nothing_is_recommended_while_a_lost_address_prevents_the_start() {
     let choices = findings.choices(&cluster(), &[backup(5)], None);
     assert_eq!(choices.recommended, None);
     assert!(choices.all[0].refusal().unwrap().contains("10.0.0.11"));
-    assert!(choices.better.unwrap().ends_with("Replace it"));
+    assert!(choices.advice().unwrap().ends_with("Replace it"));
 }
