@@ -21,6 +21,7 @@ use serde_json::json;
 
 use self::survey::Survey;
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::connect::RealTransport;
@@ -146,7 +147,7 @@ pub struct RecoverArgs {
 pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure> {
     let method = args.method()?;
     if matches!(method, Method::Guided | Method::Full) && context.ui.options.format == Format::Nagios {
-        return Err(Failure::usage("`recover` has no nagios output").hint("etcdops health -o nagios"));
+        return Err(Failure::usage("`recover` has no nagios output").hint(etcdops("health").args(["-o", "nagios"])));
     }
 
     // `apply` runs a saved plan like any other.

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::from_backup::Chosen;
 use super::{RecoverArgs, Restorer, RunbookCall};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
-use crate::base::quote::join;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
@@ -54,9 +54,8 @@ impl<'a> Restore<'a> {
     }
 
     /// The command that does the restore alone.
-    pub(super) fn command(&self, backup: Option<&str>) -> String {
-        let argv = ["etcdops", "recover", "--from-backup"].into_iter().chain(backup).map(str::to_owned);
-        join(argv.chain(self.args.repeated_flags(&self.hosts)))
+    pub(super) fn command(&self, backup: Option<&str>) -> Command {
+        etcdops("recover").arg("--from-backup").args(backup).args(self.args.repeated_flags(&self.hosts))
     }
 
     /// Whether only the plan of the first run is printed or saved.
@@ -146,8 +145,9 @@ impl<'a> Restore<'a> {
     }
 
     /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.
-    pub(super) fn name_rest(&self, rest: &str) -> Exit {
+    pub(super) fn name_rest(&self, rest: impl Into<Hint>) -> Exit {
         let ui = &self.restorer.context.ui;
+        let rest: Hint = rest.into();
         ui.info(&ui.with_cluster_flags(&format!("The next part has its own plan: {rest}")));
         Exit::Done
     }
@@ -188,7 +188,7 @@ impl<'a> Restore<'a> {
         };
         let restorer = Restorer { options, ..*self.restorer };
         let ended = restorer.restore(Chosen::Named(backup.to_owned()), self.runbook, self.parameters.clone()).await;
-        ended.map_err(|failure| stopped_between_runs(failure, done, &then, None))
+        ended.map_err(|failure| stopped_between_runs(failure, done, then, None))
     }
 }
 
@@ -196,7 +196,12 @@ impl<'a> Restore<'a> {
 ///
 /// If that run did not begin, the command has stopped halfway: `done` describes the earlier runs, and `then` is the
 /// command that continues. If the run was interrupted, it is resumed first, followed by the command `after`.
-pub(super) fn stopped_between_runs(failure: Failure, done: &str, then: &str, after: Option<&str>) -> Failure {
+pub(super) fn stopped_between_runs(
+    failure: Failure,
+    done: &str,
+    then: impl Into<Hint>,
+    after: Option<&Command>,
+) -> Failure {
     // The backup lacks the new writes, so restoring it is not an option.
     if failure.needs_new_plan {
         return Failure { exit: Exit::Stopped, ..failure };
@@ -210,9 +215,11 @@ pub(super) fn stopped_between_runs(failure: Failure, done: &str, then: &str, aft
         };
     }
 
-    let hint = match &failure.hint {
-        Some(hint) => format!("{hint}; then: {then}"),
-        None => then.to_owned(),
+    let then: Hint = then.into();
+    let hint = match (failure.hint.clone(), then.first_step().cloned()) {
+        (Some(hint), Some(command)) => Hint::after(hint + "; then", command),
+        (Some(hint), None) => Hint::when(hint + "; then", then),
+        (None, _) => then,
     };
     let failure = Failure { exit: Exit::Stopped, ..failure };
     failure.cause(format!("the previous run is done: {done}")).hint(hint)
@@ -237,17 +244,18 @@ mod tests {
     #[test]
     fn a_later_run_that_did_not_begin_stops_the_command_halfway() {
         let refused = || Failure::refused("refused").cause("nothing was changed");
-        let told = stopped_between_runs(refused().hint("do this"), SURVIVES, "etcdops backup", Some("etcdops recover"));
+        let told =
+            stopped_between_runs(refused().hint("do this"), SURVIVES, etcdops("backup"), Some(&etcdops("recover")));
         assert_eq!(told.exit, Exit::Stopped);
         assert_eq!(told.hint_text().as_deref(), Some("do this; then: etcdops backup"));
         assert!(told.causes[1].contains("the survivor is the only member"), "{told:?}");
-        let told = stopped_between_runs(refused(), "backup b is taken", "etcdops recover", None);
+        let told = stopped_between_runs(refused(), "backup b is taken", etcdops("recover"), None);
         assert_eq!(told.hint_text().as_deref(), Some("etcdops recover"));
         assert_eq!(told.causes[1], "the previous run is done: backup b is taken");
-        let failed = || Failure::new(Exit::Failed, "a step failed").hint("etcdops resume R");
-        let told = stopped_between_runs(failed(), SURVIVES, "etcdops backup", Some("etcdops recover"));
+        let failed = || Failure::new(Exit::Failed, "a step failed").hint(etcdops("resume").arg("R"));
+        let told = stopped_between_runs(failed(), SURVIVES, etcdops("backup"), Some(&etcdops("recover")));
         assert_eq!((told.exit, &told.hint), (Exit::Failed, &failed().hint));
         assert_eq!(told.causes, ["when that run is done: etcdops recover"]);
-        assert_eq!(stopped_between_runs(failed(), SURVIVES, "etcdops recover", None), failed());
+        assert_eq!(stopped_between_runs(failed(), SURVIVES, etcdops("recover"), None), failed());
     }
 }

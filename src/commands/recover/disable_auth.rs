@@ -9,13 +9,15 @@ use serde_json::json;
 use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
-use crate::base::quote::join;
+use crate::base::hint::etcdops;
 use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
 use crate::ui::plan_view::chain::Sequel;
 
 /// The state after the first run.
-pub(super) const STOPPED: &str = "etcd is stopped and fenced (to start it unchanged: etcdops recover --start)";
+pub(super) fn describe_stopped() -> String {
+    format!("etcd is stopped and fenced (to start it unchanged: {})", etcdops("recover").arg("--start"))
+}
 
 /// The bytes that the WAL adds to the archive of a data directory, usually.
 const WAL_SIZE: u64 = 128 << 20;
@@ -29,7 +31,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     if !before.data_dir.auth_enabled {
         return Err(Failure::refused(format!("cannot disable authentication: it is not enabled on {}", before.host))
             .cause("nothing was changed")
-            .hint("etcdops health"));
+            .hint(etcdops("health")));
     }
 
     let mut restore = Restore::new(restorer, args, &before.members)?;
@@ -38,9 +40,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
 
     stop_all_members(&restore, &before, host).await?;
 
-    let command_line = ["etcdops", "recover", "--from-copy"].into_iter().chain(host).map(str::to_owned);
     let named: &[String] = if restore.hosts == before.members { &[] } else { &restore.hosts };
-    let again = join(command_line.chain(args.repeated_flags(named)));
+    let again = etcdops("recover").arg("--from-copy").args(host).args(args.repeated_flags(named));
     if args.act.is_dry_run() {
         let text = format!("The backup and the restore have their own plans. To run all three: {again}");
         context.ui.info(&context.ui.with_cluster_flags(&text));
@@ -48,7 +49,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     }
 
     // The members have accepted writes until they stopped, so the database is chosen again.
-    let halfway = |failure| stopped_between_runs(failure, STOPPED, &again, None);
+    let halfway = |failure| stopped_between_runs(failure, &describe_stopped(), again.clone(), None);
     let found = survey::read_data_dirs(restorer).await.map_err(halfway)?;
     let chosen = ChosenDataDir::of(restorer, &found, host, &before.running).map_err(halfway)?;
     let plan = restore.proceed(&chosen.backup_call("")).await.map_err(halfway)?;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
@@ -49,10 +49,10 @@ fn preview_unstored(restorer: &Restorer<'_>, shown: &str, backup: StoredBackup) 
     if restorer.options.plan_out.is_some() {
         return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
             .cause("nothing was changed")
-            .hint(format!(
-                "etcdops backups add {} --name {name}, then repeat this command with --from-backup {name}",
-                quote(shown)
-            )));
+            .hint(
+                etcdops("backups add").args([shown, "--name", name])
+                    + format!(", then repeat this command with --from-backup {name}"),
+            ));
     }
 
     let ui = &restorer.context.ui;
@@ -61,7 +61,7 @@ fn preview_unstored(restorer: &Restorer<'_>, shown: &str, backup: StoredBackup) 
 }
 
 fn refuse_file(file: &Path, error: &CallError) -> Failure {
-    let hint = "nothing was changed; list the backups with: etcdops backups list";
-    let specific_hint = suggest_import_fix(file, error, "etcdops recover --from-backup");
-    Failure::from_error(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))
+    let list_backups = || Hint::when("nothing was changed; list the backups with", etcdops("backups list"));
+    let specific_hint = suggest_import_fix(file, error, etcdops("recover").arg("--from-backup"));
+    Failure::from_error(Exit::Refused, error).hint(specific_hint.unwrap_or_else(list_backups))
 }

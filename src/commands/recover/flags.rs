@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::RecoverArgs;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::source::RestoreSource;
@@ -157,8 +158,10 @@ impl RecoverArgs {
     /// The parameters of `recover-from-v2-backup`, which restores one host and lets the others join it.
     pub(super) fn v2_parameters(&self) -> Result<Parameters, Failure> {
         if self.disable_auth {
-            return Err(Failure::usage("cannot disable authentication in a backup with v2 data")
-                .hint("to restore only the v3 data: etcdops backups extract NAME, then name the new backup"));
+            return Err(Failure::usage("cannot disable authentication in a backup with v2 data").hint(
+                Hint::when("to restore only the v3 data", etcdops("backups extract").placeholder("NAME"))
+                    + ", then name the new backup",
+            ));
         }
 
         let is_unsupported =
@@ -217,8 +220,8 @@ fn refuse_ignored_flag(flag: Flag) -> Failure {
         one => one.concat(),
     };
     let hint = match flag {
-        Flag::DisableAuth => "to keep all data: etcdops recover --from-copy --disable-auth",
-        _ => "list the methods with: etcdops recover --plan",
+        Flag::DisableAuth => Hint::when("to keep all data", etcdops("recover").args(["--from-copy", "--disable-auth"])),
+        _ => Hint::when("list the methods with", etcdops("recover").arg("--plan")),
     };
     Failure::usage(format!("{} needs {needed}", flag.name())).hint(hint)
 }
@@ -237,7 +240,7 @@ impl<'a> HostMove<'a> {
         for host in [old, new] {
             if cluster.host(host).is_none() {
                 return Err(Failure::usage(format!("--host-map {text}: the inventory has no host {host}"))
-                    .hint("etcdops config show"));
+                    .hint(etcdops("config show")));
             }
         }
         Ok(Self { old, new })

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{BACKUP_TIMEOUT, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::lineage::ClusterFilter;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
@@ -71,7 +72,7 @@ fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Fail
     });
     let Some(newest) = newest else {
         return Err(Failure::usage(format!("no verified backup of cluster {} found", settings.cluster.name))
-            .hint("to save the current history: etcdops history"));
+            .hint(Hint::when("to save the current history", etcdops("history"))));
     };
 
     Ok(revision::choose_backup(&store, newest, wanted).manifest.name.clone())
@@ -86,7 +87,7 @@ impl Restorer<'_> {
     pub(super) fn backup_store(&self) -> Result<BackupStore, Failure> {
         BackupStore::for_cluster(&self.settings.cluster).ok_or_else(|| {
             Failure::usage(format!("{} has no backup store", self.settings.cluster.name))
-                .hint("set one in the inventory: backups: {store: DIR}")
+                .hint(Hint::repair("set one in the inventory: backups: {store: DIR}"))
         })
     }
 
@@ -141,7 +142,9 @@ impl Restorer<'_> {
                 _ if matches!(conversion, Conversion::Extract | Conversion::DisableAuth) => continue,
                 (None, Chosen::Named(name)) => find_named_backup(cluster, store, name)?,
                 _ => {
-                    return Err(Failure::usage(format!("there is no backup of {cluster}")).hint("etcdops backups list"));
+                    return Err(
+                        Failure::usage(format!("there is no backup of {cluster}")).hint(etcdops("backups list"))
+                    );
                 }
             };
             if conversion.is_needed(&from.manifest) {
@@ -183,7 +186,9 @@ impl Restorer<'_> {
         if !self.backup_store()?.holds(source) {
             return Err(Failure::refused(format!("cannot save {content}: it is not in the backup store"))
                 .cause("nothing was changed")
-                .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
+                .hint(
+                    etcdops("backups add").placeholder("FILE") + ", then repeat this command with --from-backup NAME",
+                ));
         }
 
         self.context.ensure_key_for_backup(self.settings, self.transport, Some(from)).await?;
@@ -199,7 +204,7 @@ impl Restorer<'_> {
         self.context.ui.set_status(None);
         ended.map(drop).map_err(|error| {
             Failure::from_error(Exit::Refused, &error)
-                .hint("no host was changed; list the backups with: etcdops backups list")
+                .hint(Hint::when("no host was changed; list the backups with", etcdops("backups list")))
         })
     }
 
@@ -224,9 +229,10 @@ impl Restorer<'_> {
         let Some(v2) = store.newest_v2(&load_lineage(store, &self.settings.cluster), self.context.now()) else {
             return Ok(None);
         };
+        let restore = |name: &str| etcdops("recover").args(["--from-backup", name]);
         Err(Failure::usage("cannot choose a backup: the cluster had data of the v2 API, which the newest backup lacks")
-            .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
-            .cause(format!("without: etcdops recover --from-backup {}", manifest.name))
+            .cause(format!("with v2 data: {}", restore(&v2.manifest.name)))
+            .cause(format!("without: {}", restore(&manifest.name)))
             .cause("nothing was changed"))
     }
 

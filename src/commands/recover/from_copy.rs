@@ -4,12 +4,13 @@
 use serde_json::json;
 
 use super::chain::{Agreement, Restore, name_stopped_sources};
-use super::disable_auth::STOPPED;
+use super::disable_auth::describe_stopped;
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
+use crate::base::hint::Hint;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::data_dir::DataDirState;
-use crate::procedures::recovery::assess::text::MENU_HINT;
+use crate::procedures::recovery::assess::text::menu_hint;
 use crate::procedures::recovery::assess::{Assessment, Loss, LossLimit, OtherLoss, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
@@ -151,7 +152,7 @@ impl ChosenDataDir {
                 if self.loss.is_nothing() { String::new() } else { format!(" It loses {}.", self.loss.summary()) };
             let notice = format!("This run only takes a backup. The restore of all members has its own plan.{lost}");
             restore.begin(&self.backup_call(&notice), None).await?;
-            return Ok(restore.name_rest(&restore.command(None)));
+            return Ok(restore.name_rest(restore.command(None)));
         }
 
         let preview = self.preview(&restore).await?;
@@ -226,17 +227,21 @@ impl ChosenDataDir {
 
         let is_as_planned = self.is_as_planned(&manifest);
         if args.act.yes && !is_as_planned {
-            let mut hint = format!("to restore this backup anyway: {}", restore.command(Some(name)));
+            let mut hint = Hint::when("to restore this backup anyway", restore.command(Some(name)));
             if manifest.replay_error().is_some() {
-                hint = format!("to keep every write, fix the error above and repeat this command\n{hint}");
+                hint = Hint::text("to keep every write, fix the error above and repeat this command").line(hint);
             }
             let failure = Failure::new(Exit::Stopped, format!("backup {name} may lack writes from the WAL"))
                 .cause("--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.")
                 .hint(hint);
-            return Err(if args.disable_auth { failure.cause(STOPPED) } else { name_stopped_sources(failure, plan) });
+            return Err(if args.disable_auth {
+                failure.cause(describe_stopped())
+            } else {
+                name_stopped_sources(failure, plan)
+            });
         }
 
-        let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
+        let done = if args.disable_auth { describe_stopped() } else { format!("backup {name} was taken") };
         let restored = restore.finish(name, agreement.unless(!is_as_planned), limit, &done).await;
         restored.map_err(|failure| name_stopped_sources(failure, plan))
     }
@@ -248,5 +253,5 @@ fn refuse_without_database(named: Option<&str>) -> Failure {
         Some(host) => format!("{host} does not have"),
         None => "no host has".to_owned(),
     };
-    Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT)
+    Failure::refused(format!("{place} an intact database; nothing was changed")).hint(menu_hint())
 }

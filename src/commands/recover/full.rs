@@ -6,6 +6,7 @@ use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, RunbookCall, off_site};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
@@ -14,7 +15,7 @@ use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict}
 use crate::procedures::recovery::assess::FULL_RECOVERY;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::method::{Flag, Method};
-use crate::procedures::recovery::planner::{Gap, GapAdvice, Sequence};
+use crate::procedures::recovery::planner::{Gap, Sequence};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -46,12 +47,12 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
         survey.goal.old_data_to.clone_from(&args.old_data_to);
     }
 
-    let again = survey.goal.command();
+    let again = survey.goal.to_command();
     let halfway = |failure| {
         if fenced.is_empty() {
             return failure;
         }
-        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), &again, None)
+        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), again.clone(), None)
     };
     let limited = &ActOptions { agreed_loss: Some(survey.found.loss_limit()), ..options.clone() };
 
@@ -96,9 +97,9 @@ fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -
     let full = survey.planner(restorer).list_choices().full.filter(|full| full.without != survey.goal.without);
     let Some(full) = full else { return refusal };
 
-    let mut lines: Vec<String> = refusal.hint.iter().map(ToString::to_string).collect();
-    lines.push(format!("or abandon {}: {}", list(&full.without), full.command));
-    refusal.hint(lines.join("\n"))
+    let abandon = Hint::when(format!("abandon {}", list(&full.without)), full.command);
+    let hint = refusal.hint.clone().unwrap_or_default().or(abandon);
+    refusal.hint(hint)
 }
 
 /// Has the guards check the full recovery that the menu offers. Returns their refusal if it is the recommended one.
@@ -311,7 +312,7 @@ async fn check_writes(restorer: &Restorer<'_>, sequence: &Sequence) -> Result<Ex
     let health = verdict(&evidence, cluster, Circumstances { now: context.now(), inventory: true, voters: None });
     match health.writes.refusal() {
         Some(reason) => Err(Failure::new(Exit::Degraded, format!("{} still refuses writes: {reason}", cluster.name))
-            .hint("etcdops health")),
+            .hint(etcdops("health"))),
         None => Ok(Exit::Done),
     }
 }
@@ -321,13 +322,13 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
     let ui = &restorer.context.ui;
     let name = &restorer.settings.cluster.name;
     if let Some(gap) = sequence.gaps.first() {
-        let GapAdvice { text, command } = gap.advice(sequence.size, &survey.goal);
+        let advice = gap.advice(sequence.size, &survey.goal);
         let members = format_count(sequence.size as u64, "member", "members");
         let mut failure = Failure::refused(format!("cannot bring {name} to {members}"));
         for gap in &sequence.gaps {
             failure = failure.cause(gap.describe());
         }
-        let failure = failure.cause("nothing was changed").hint(format!("{text}: {command}"));
+        let failure = failure.cause("nothing was changed").hint(advice.to_hint());
         return Err(add_alternative(restorer, survey, failure));
     }
 
@@ -335,6 +336,6 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
     if survey.health.verdict == ClusterVerdict::Healthy {
         return Ok(Exit::Done);
     }
-    ui.hint("etcdops health");
+    ui.hint(etcdops("health"));
     Ok(Exit::Degraded)
 }

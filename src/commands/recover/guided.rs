@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::survey::{self, Advice, Survey};
 use super::{RecoverArgs, Restorer, full, run_method};
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::summary::predicate;
@@ -139,8 +139,9 @@ async fn list_choices(
 
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
+        let reason = describe_refusal("a full recovery", &refusal, &choices);
         // The methods that a full recovery begins with have the same guards.
-        choices.withdraw(&describe_refusal("a full recovery", &refusal, &choices), |choice| choice.can_complete);
+        choices.withdraw(reason, |choice| choice.can_complete);
     }
 
     if state != ClusterState::Serving {
@@ -151,8 +152,9 @@ async fn list_choices(
     if let Some(lock) = lock
         && (state == ClusterState::Down || choices.full.is_some())
     {
-        let reason = format!("No recovery can start, because {}.\n{}", lock.message, lock.hint.unwrap_or_default());
-        choices.withdraw(&reason, |_| true);
+        let reason =
+            Hint::text(format!("No recovery can start, because {}.", lock.message)).line(lock.hint.unwrap_or_default());
+        choices.withdraw(reason, |_| true);
     }
 
     withdraw_doubtful_restore(restorer, survey, &mut choices);
@@ -176,41 +178,39 @@ fn withdraw_doubtful_restore(restorer: &Restorer<'_>, survey: &Survey, choices: 
     let Some(Method::Backup(RestoreSource::Named(name))) = method else { return };
 
     if let Some(doubt) = survey.off_site_gaps.describe_doubt(survey.store.find(&name)) {
-        let reason = format!("A newer backup may exist: {doubt}");
-        choices.withdraw(&reason, |choice| matches!(choice.method, Method::Backup(_)));
+        let reason = Hint::text(format!("A newer backup may exist: {doubt}"));
+        choices.withdraw(reason, |choice| matches!(choice.method, Method::Backup(_)));
     }
 }
 
 /// Plans the single method that would be recommended, until one passes or none is left.
 async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
     while let Some(choice) = choices.preferred().filter(|choice| choice.method != Method::Full).cloned() {
-        let hint = Hint::parse(&choice.command);
-        let Some(command) = hint.first_step() else { return };
-
         context.ui.set_status(Some("Checking the recommended option"));
-        let refusal = Box::pin(next_step::find_refusal(context, command, TRIAL_TIMEOUT)).await;
+        let refusal = Box::pin(next_step::find_refusal(context, &choice.command, TRIAL_TIMEOUT)).await;
         context.ui.set_status(None);
 
         let Some(refusal) = refusal else { return };
         let reason = describe_refusal(&format!("\"{}\"", choice.label), &refusal, choices);
-        choices.withdraw(&reason, |other| other.command == choice.command);
+        choices.withdraw(reason, |other| other.command == choice.command);
     }
 }
 
 /// The reason why the guards refuse an option, and the repair unless the advice has it already.
-fn describe_refusal(option: &str, refusal: &Failure, choices: &Choices) -> String {
-    let mut lines = vec![format!("The checks refuse {option}: {}", next_step::strip_goal(&refusal.message))];
-    lines.extend_from_slice(&refusal.findings.essential_causes);
+fn describe_refusal(option: &str, refusal: &Failure, choices: &Choices) -> Hint {
+    let mut lines =
+        vec![Hint::text(format!("The checks refuse {option}: {}", next_step::strip_goal(&refusal.message)))];
+    lines.extend(refusal.findings.essential_causes.iter().map(Hint::text));
 
-    let advice = choices.better.as_deref().unwrap_or_default();
-    let is_advised = |fault: &HostFault| advice.contains(&fault.cure);
+    let advice = choices.better.as_ref().map_or_default(Hint::to_string);
+    let is_advised = |fault: &HostFault| advice.contains(&fault.cure.to_string());
     let unfit_hosts = &refusal.findings.unfit_hosts;
     if unfit_hosts.is_empty() || !unfit_hosts.iter().all(is_advised) {
         let step = refusal.hint.clone().unwrap_or_default().split_next_step().step;
         let is_menu_option = |line: &Hint| line.steps().any(|command| command.name() == "recover");
-        lines.extend(step.lines().filter(|line| !is_menu_option(line)).map(|line| line.to_string()));
+        lines.extend(step.lines().filter(|line| !is_menu_option(line)));
     }
-    lines.join("\n")
+    lines.into_iter().collect()
 }
 
 /// Offers the backup of the last `kubeadm upgrade`, if it has more than the cluster serves.
@@ -231,10 +231,13 @@ async fn add_upgrade_backup(restorer: &Restorer<'_>, survey: &Survey, state: Clu
 }
 
 fn add_cluster_flags(context: &Context, choices: &mut Choices) {
-    choices.better = choices.better.take().map(|text| context.ui.with_cluster_flags(&text));
+    let flags = context.ui.cluster_flags();
+    let adapt = |command: &Command| flags.adapt(&command.clone().into()).first_step().unwrap_or(command).clone();
+
+    choices.better = choices.better.as_ref().map(|advice| flags.adapt(advice));
     for choice in choices.all.iter_mut().chain(&mut choices.full) {
-        choice.command = context.ui.with_cluster_flags(&choice.command);
-        choice.anyway = choice.anyway.as_ref().map(|command| context.ui.with_cluster_flags(command));
+        choice.command = adapt(&choice.command);
+        choice.anyway = choice.anyway.as_ref().map(adapt);
     }
 }
 
@@ -276,9 +279,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
     if !must_fence_first && let Some(problem) = critical {
         ui.warn(&problem.text);
         ui.suggest_next_step(&match repair.filter(|repair| repair.sound) {
-            Some(repair) => {
-                Hint::text(format!("recommended: {}", repair.command)).line(problem.hint.clone().into_alternative())
-            }
+            Some(repair) => Hint::when("recommended", repair.command.clone()).or(&problem.hint),
             None => problem.hint.clone(),
         });
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
@@ -291,14 +292,14 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         recover_view::describe_nothing_to_recover(cluster, health.verdict)
     });
     if let Some(advice) = &choices.better {
-        ui.info(&text::wrap("", advice, ui.screen.stderr_width()));
+        ui.info(&text::wrap("", &advice.to_string(), ui.screen.stderr_width()));
     }
 
     // Without credentials no login fails, so a lost password does not show in the verdict.
     let has_next_step = repair.is_some() || choices.better.is_some();
     let has_auth = survey.found.readable_data_dirs().any(|(_, data_dir)| data_dir.auth_enabled);
     if has_auth && (!has_next_step || ui.shows_alternatives()) {
-        ui.hint(&lost_password_hint());
+        ui.hint(lost_password_hint());
     }
 
     let exit = if health.verdict == ClusterVerdict::Healthy { Exit::Done } else { Exit::Degraded };
@@ -313,7 +314,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
             match step {
                 Some(hint) if !is_step(hint) => ui.info(&format!("To run it: {}", repair.command)),
                 _ => {
-                    ui.hint(&repair.command);
+                    ui.hint(repair.command.clone());
                     return exit;
                 }
             }
@@ -323,7 +324,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
 
     match step {
         Some(hint) => ui.suggest_next_step(hint),
-        None if repair.is_none() && health.verdict != ClusterVerdict::Healthy => ui.hint("etcdops health"),
+        None if repair.is_none() && health.verdict != ClusterVerdict::Healthy => ui.hint(etcdops("health")),
         None => {}
     }
     exit
@@ -366,21 +367,21 @@ async fn choose<'a>(
 }
 
 /// The hint if no option can be chosen.
-fn suggest_command(choices: &Choices) -> String {
+fn suggest_command(choices: &Choices) -> Hint {
     if let Some(repair) = &choices.repair {
-        return repair.hint.to_string();
+        return repair.hint.clone();
     }
     if let Some(choice) = choices.preferred() {
-        return choice.command.clone();
+        return choice.command.clone().into();
     }
 
     // If a recovery without loss is possible, no other one is proposed.
     if choices.better.is_some() {
-        return "follow the advice above, or run one of the listed commands".to_owned();
+        return "follow the advice above, or run one of the listed commands".into();
     }
 
     match choices.offered().find(|choice| matches!(choice.method, Method::Salvage(_))) {
-        Some(salvage) => salvage.command.clone(),
-        None => "run one of the listed commands".to_owned(),
+        Some(salvage) => salvage.command.clone().into(),
+        None => "run one of the listed commands".into(),
     }
 }

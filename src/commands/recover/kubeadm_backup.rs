@@ -2,6 +2,7 @@
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
@@ -17,7 +18,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
     let refused = |reason: &str| {
         Failure::refused(format!("cannot restore {host}:{path}: {reason}"))
             .cause("nothing was changed")
-            .hint("list the options: etcdops recover --plan")
+            .hint(Hint::when("list the options", etcdops("recover").arg("--plan")))
     };
 
     if cluster.host(host).is_none() {

@@ -41,7 +41,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     if options.manual || options.plan_out.is_some() {
         return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", backup.path))
             .cause("nothing was changed")
-            .hint(format!("etcdops backups fetch {name}, then repeat this command")));
+            .hint(etcdops("backups fetch").arg(&name) + ", then repeat this command"));
     }
     if options.plan {
         ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", backup.path));
@@ -54,7 +54,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     downloaded.map_err(|error| {
         Failure::from_error(Exit::Refused, &error)
             .cause("no host was changed")
-            .hint("choose another backup: etcdops backups list")
+            .hint(Hint::when("choose another backup", etcdops("backups list")))
     })?;
 
     ui.info(&format!("Fetched backup {name} from {}.", backup.path));
@@ -94,14 +94,15 @@ async fn find_by_name(restorer: &Restorer<'_>, name: &str) -> Result<Option<Stor
     }
     Err(Failure::from_error(Exit::Refused, &error)
         .cause("nothing was changed")
-        .hint("choose another backup: etcdops backups list"))
+        .hint(Hint::when("choose another backup", etcdops("backups list"))))
 }
 
 async fn find_by_url(restorer: &Restorer<'_>, url: &str) -> Result<StoredBackup, Failure> {
     find_by_name(restorer, parse_backup_name(url)).await?.ok_or_else(|| {
-        Failure::usage(format!("off-site backup {url} was not found"))
-            .cause("nothing was changed")
-            .hint("check that its location is in `backups.copies` in the inventory, then run: etcdops backups list")
+        Failure::usage(format!("off-site backup {url} was not found")).cause("nothing was changed").hint(
+            Hint::text("check that its location is in `backups.copies` in the inventory")
+                .and_run(etcdops("backups list")),
+        )
     })
 }
 

@@ -2,9 +2,9 @@
 
 use super::Restorer;
 use super::survey::Survey;
-use crate::base::hint::{Command, Hint};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::engine::run::interrupt::Interrupt;
-use crate::procedures::recovery::assess::text::PLAN_AGAIN;
+use crate::procedures::recovery::assess::text::plan_again_hint;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices};
 use crate::session::act_options::ActOptions;
@@ -44,17 +44,18 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
 fn advise_after_failed_run(failure: Failure, choices: &Choices) -> Failure {
     let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !line.commands().any(is_superseded));
     let own: Hint = own.collect();
-    let repairs = choices.better.as_deref().map_or_default(Hint::parse);
+    let repairs = choices.better.clone().unwrap_or_default();
 
     let advice = match choices.preferred() {
         Some(choice) => repairs.line(describe_recommendation(choice)),
-        None if repairs.is_empty() => list_repairs(&own).line(PLAN_AGAIN).line(describe_last_resort(choices)),
+        None if repairs.is_empty() => list_repairs(&own).line(plan_again_hint()).line(describe_last_resort(choices)),
         None if repairs.commands().next().is_some() => repairs.line(describe_last_resort(choices)),
-        None => repairs.line(format!("then {PLAN_AGAIN}")).line(describe_last_resort(choices)),
+        None => repairs
+            .line(Hint::after("then plan again from the present state", etcdops("recover")))
+            .line(describe_last_resort(choices)),
     };
     let alternatives = own.lines().filter(|line| advice.lines().all(|known| known != *line));
-    let alternatives: Hint = alternatives.map(Hint::into_alternative).collect();
-    failure.hint(advice.line(alternatives))
+    failure.hint(alternatives.fold(advice.clone(), Hint::or))
 }
 
 /// The lines that the operator follows by hand.
@@ -68,12 +69,13 @@ fn advise_after_refusal(failure: Failure, choices: &Choices) -> Failure {
         return failure;
     }
 
-    let is_refused =
-        |line: &Hint| choices.all.iter().any(|choice| choice.refused.is_some() && choice.command == line.to_string());
+    let is_refused = |line: &Hint| {
+        choices.all.iter().any(|choice| choice.refused.is_some() && line.first_step() == Some(&choice.command))
+    };
     let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !is_refused(line));
 
     let advice = match choices.preferred() {
-        Some(choice) => describe_recommendation(choice).line(own.collect::<Hint>().into_alternative()),
+        Some(choice) => describe_recommendation(choice).or(own.collect::<Hint>()),
         None => own.collect::<Hint>().line(describe_last_resort(choices)),
     };
     failure.hint(advice)
@@ -104,11 +106,11 @@ async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
 }
 
 fn describe_recommendation(choice: &Choice) -> Hint {
-    Hint::parse(&format!("recommended now: {}", choice.command))
+    Hint::when("recommended now", choice.command.clone())
 }
 
 /// The full recovery with the decision that it needs.
 fn describe_last_resort(choices: &Choices) -> Hint {
-    let describe = |full: &Choice| Hint::parse(&format!("or recover with what is left: {}", full.command));
+    let describe = |full: &Choice| Hint::default().or(Hint::when("recover with what is left", full.command.clone()));
     choices.full.as_ref().map_or_default(describe)
 }

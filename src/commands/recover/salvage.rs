@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::cluster::host::Host;
-use crate::procedures::recovery::assess::text::MENU_HINT;
+use crate::procedures::recovery::assess::text::menu_hint;
 use crate::procedures::recovery::assess::{Assessment, LossLimit};
 use crate::session::act::non_empty_parameters;
 use crate::session::hosts::select_hosts;
@@ -27,7 +27,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
         |name: &&String| settings.cluster.host(name).is_none() && (name.contains('/') || Path::new(name).exists());
     if let Some(path) = from.iter().find(is_path) {
         return Err(Failure::usage(format!("--salvage takes hosts, but {path} is a local path"))
-            .hint(format!("etcdops backups salvage {}, then restore the new backup", quote(path))));
+            .hint(etcdops("backups salvage").arg(path) + ", then restore the new backup"));
     }
 
     let named = if from.is_empty() { Vec::new() } else { select_hosts(settings, from)? };
@@ -50,7 +50,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
 
     let plan = restore.begin(&RunbookCall { runbook: "salvage", parameters }, Some(sequel)).await?;
     if args.act.is_dry_run() {
-        return Ok(restore.name_rest(&restore.command(None)));
+        return Ok(restore.name_rest(restore.command(None)));
     }
 
     let backup = restore.backup_of(&plan).await?;
@@ -91,7 +91,7 @@ async fn choose_hosts(restorer: &Restorer<'_>, named: &[Host]) -> Result<ChosenH
     // The most recent data directory knows the members.
     sources.stable_sort_by_key(|(_, data_dir)| Reverse(data_dir.rank()));
     let Some(&(_, newest)) = sources.first() else {
-        return Err(Failure::refused("no reachable host has data; nothing was changed").hint(MENU_HINT));
+        return Err(Failure::refused("no reachable host has data; nothing was changed").hint(menu_hint()));
     };
 
     // Data of another cluster does not help.
@@ -115,10 +115,10 @@ fn refuse_if_restorable(assessment: &Assessment<'_>) -> Result<(), Failure> {
     {
         return Err(Failure::refused(format!("the data on {host} is corrupt, but can be restored without salvaging"))
             .cause("nothing was changed")
-            .hint(format!("etcdops recover --from-copy {}", quote(host))));
+            .hint(etcdops("recover").args(["--from-copy", host])));
     }
 
     Err(Failure::refused(format!("the data on {intact_host} is intact, so there is nothing to salvage"))
         .cause("nothing was changed")
-        .hint(MENU_HINT))
+        .hint(menu_hint()))
 }

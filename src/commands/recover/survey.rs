@@ -3,6 +3,7 @@
 use futures_util::future::join;
 
 use super::{BACKUP_TIMEOUT, Restorer};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::Host;
@@ -238,10 +239,10 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
 
     Err(Failure::refused(format!("cannot recover {name}: the etcd on {} belongs to another cluster", and_list(&hosts)))
         .cause("nothing was changed")
-        .hint(format!(
-            "check `ssh:` and `service:` in the inventory: etcdops config show\n\
-             if they are correct, add: --accept {IDENTITY}"
-        )))
+        .hint(
+            Hint::when("check `ssh:` and `service:` in the inventory", etcdops("config show"))
+                .line(format!("if they are correct, add: --accept {IDENTITY}")),
+        ))
 }
 
 /// Assesses the findings together with the last record and the backup store. An unreadable store counts as empty.

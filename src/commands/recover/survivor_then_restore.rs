@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
+use crate::base::hint::{Hint, etcdops};
 use crate::procedures::recovery::assess::{Assessment, UpTo};
 use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
@@ -26,11 +27,11 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     }
     let restore = Restore::new(restorer, args, &hosts)?;
     let restore_command = restore.command(None);
-    let then = format!("etcdops backup && {restore_command}");
+    let then = etcdops("backup") + " && " + restore_command.clone();
 
     // The first run rebuilds the survivor alone.
     let mut parameters =
-        non_empty_parameters([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then))]);
+        non_empty_parameters([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then.to_string()))]);
     parameters.extend(args.lease_parameters());
     let sequel = Sequel {
         title: format!("Rebuild {} from a survivor, then restore all members", settings.cluster.name),
@@ -76,7 +77,7 @@ fn list_member_hosts(
     if data_dir.v2_data && !accepts_v2_loss {
         return Err(Failure::refused("refused; nothing was changed")
             .cause("the survivor has data of the v2 API, and a snapshot has only the keys that this API serves. To discard the rest, add --accept v2_data")
-            .hint("to keep it, omit --then-restore: etcdops recover --force-new-cluster"));
+            .hint(Hint::when("to keep it, omit --then-restore", etcdops("recover").arg("--force-new-cluster"))));
     }
 
     let hosts = assessment.data_dirs().member_hosts(data_dir, &restorer.settings.cluster);
