@@ -167,8 +167,8 @@ fn backups_and_recovery_options_escape_hostile_names() {
     let choice = |refused: Option<&str>| Choice {
         loss: Loss { other: vec![OtherLoss::OnlyOnVoters(vec![NAME.to_owned()])], ..Loss::default() },
         refused: refused.map(|host| Obstacle::NothingStopped(vec![host.to_owned()])),
-        anyway: refused.map(str::to_owned),
-        ..Choice::new(Method::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
+        anyway: refused.map(|host| etcdops("start").arg(host)),
+        ..Choice::new(Method::Start, format!("start {NAME}"), etcdops("start").arg(NAME))
     };
     let choices = Choices { all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), ..Choices::default() };
 

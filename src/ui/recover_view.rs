@@ -76,8 +76,8 @@ pub fn print_json(
         "copies": found.data_dirs.iter().map(build_data_dir_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": recommended.map(|at| &choices.all[at].method),
-        "recommended_command": choices.preferred().map(|choice| &choice.command),
+        "recommended_command": choices.preferred().map(|choice| choice.command.to_string()),
         "full": choices.full,
-        "better": choices.better,
+        "better": choices.better.as_ref().map(ToString::to_string),
     }));
 }

@@ -1,6 +1,7 @@
 //! The screen of `recover` before an option is chosen.
 
 use super::hosts;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::ClusterVerdict;
@@ -71,7 +72,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
             None => {}
         }
     }
-    lines.extend(choices.better.iter().flat_map(|advice| advice.lines()).map(wrap));
+    lines.extend(choices.better.iter().flat_map(Hint::lines).map(|line| wrap(&line.to_string())));
     if choices.all.is_empty() && choices.full.is_none() && choices.repair.is_none() {
         lines.push(wrap(&describe_missing_data(found)));
     }
@@ -91,9 +92,8 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
 
     let needs_no_data = choices.all.is_empty() && choices.full.as_ref().is_some_and(|full| full.loss.is_nothing());
     if choices.without_loss().is_none() && !needs_no_data && choices.repair.is_none() {
-        parts.push(wrap(
-            &ui.with_cluster_flags("To restore a snapshot file instead: etcdops recover --from-backup FILE"),
-        ));
+        let restore = etcdops("recover").arg("--from-backup").placeholder("FILE");
+        parts.push(wrap(&ui.with_cluster_flags(&format!("To restore a snapshot file instead: {restore}"))));
     }
     parts.join("\n\n")
 }
@@ -120,7 +120,12 @@ fn render_refusal(choice: &Choice, obstacle: &Obstacle, with_full_reason: bool, 
     let action: String = letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect();
     let reason = if with_full_reason { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
     let mut lines = vec![text::wrap("Cannot ", &format!("{action}: {reason}"), width)];
-    lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::escape_line(command))));
+    lines.extend(
+        choice
+            .anyway
+            .as_ref()
+            .map(|command| format!("  To use it anyway: {}", text::escape_line(&command.to_string()))),
+    );
     lines
 }
 
@@ -134,7 +139,7 @@ fn render_option(number: usize, choice: &Choice, choices: &Choices, width: usize
         text::wrap("     loses: ", &choice.loss.to_string(), width),
     ];
     lines.extend(choice.failed.as_ref().map(|failed| text::wrap("     warning: ", failed, width)));
-    lines.push(format!("     {}", text::escape_line(&choice.command)));
+    lines.push(format!("     {}", text::escape_line(&choice.command.to_string())));
     lines.join("\n")
 }
 
