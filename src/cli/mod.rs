@@ -24,6 +24,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
 use self::home::FollowUp;
+use crate::base::hint::etcdops;
 use crate::base::quote;
 use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
@@ -190,9 +191,9 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
 /// Returns an error if the command does not support the output format.
 fn unsupported_format(format: Format, command: Option<&CliCommand>) -> Option<Failure> {
     match format {
-        Format::Prometheus if !matches!(command, Some(CliCommand::Health(_))) => {
-            Some(Failure::usage("only `health` supports -o prometheus").hint("etcdops health -o prometheus"))
-        }
+        Format::Prometheus if !matches!(command, Some(CliCommand::Health(_))) => Some(
+            Failure::usage("only `health` supports -o prometheus").hint(etcdops("health").args(["-o", "prometheus"])),
+        ),
         Format::Yaml if !matches!(command, Some(CliCommand::Backups(BackupsCommand::Get(_)))) => {
             Some(Failure::usage("only `backups get` supports -o yaml").hint("use -o json"))
         }

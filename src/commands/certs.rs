@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::base::duration::Span;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, read_private_bytes};
+use crate::base::hint::etcdops;
 use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Certificate, CertificateAuthority, decode_pem};
@@ -195,7 +196,7 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
 
     if is_no_host_read {
         return Err(
-            Failure::new(Exit::Unknown, "cannot read the certificates of any host").hint("etcdops config check")
+            Failure::new(Exit::Unknown, "cannot read the certificates of any host").hint(etcdops("config check"))
         );
     }
     Ok(if overview.needs_care(now, within) { Exit::Degraded } else { Exit::Done })

@@ -136,7 +136,7 @@ fn show_responses<'h>(context: &Context, responses: impl IntoIterator<Item = Res
             Ok(log) => {
                 if let Some((gap, rest)) = stream.missed_lines(host, &log) {
                     context.ui.warn(&gap);
-                    context.ui.hint(&rest);
+                    context.ui.hint(rest);
                 }
                 records.extend(stream.new_lines(&host.name, &log.lines, now));
             }

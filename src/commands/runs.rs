@@ -134,9 +134,9 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         }
     }
     if let Some(row) = rows.iter().find(|row| row.resumable) {
-        ui.hint(&suggest_resuming(&row.id));
+        ui.hint(suggest_resuming(&row.id));
     } else if let Some(row) = rows.iter().find(|row| row.state.is_resumable()) {
-        ui.hint(&suggest_abandoning(&row.id));
+        ui.hint(suggest_abandoning(&row.id));
     }
     Ok(Exit::Done)
 }
@@ -153,7 +153,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
     let file = to.unwrap_or(own.as_path());
     if to.is_none() && file.exists() {
         return Err(Failure::refused(format!("cannot write the report: {} already exists", file.display()))
-            .hint(format!("etcdops runs report {} --save FILE", stored.id)));
+            .hint(etcdops("runs report").arg(&stored.id).arg("--save").placeholder("FILE")));
     }
     write_private(file, page.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     context.ui.info(&format!("Wrote {}", file.display()));
@@ -177,7 +177,7 @@ fn show(context: &Context, stored: &StoredRun, plan: bool) {
         ui.data(&report::record::render(stored, ui));
     }
     if can_follow(context, stored) {
-        ui.hint(&format!("to watch its progress: etcdops runs show {} --follow", stored.id));
+        ui.hint(Hint::when("to watch its progress", etcdops("runs show").arg(&stored.id).arg("--follow")));
     } else if runs_view::determine_standing(&stored.state) != RunStanding::Running {
         show_leftovers(context, stored);
     }
@@ -208,9 +208,9 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
         return;
     }
     if stored.summary().predates_recovery(LocalRuns::read(context).summaries()) {
-        ui.hint(&suggest_abandoning(stored.id.as_str()));
+        ui.hint(suggest_abandoning(stored.id.as_str()));
     } else {
-        ui.hint(&suggest_resuming(stored.id.as_str()));
+        ui.hint(suggest_resuming(stored.id.as_str()));
     }
 }
 
@@ -218,8 +218,9 @@ fn suggest_abandoning(run: &str) -> Hint {
     Hint::when("the run predates a recovery, so abandon it", etcdops("runs abandon").arg(run))
 }
 
-fn suggest_resuming(run: &str) -> String {
-    format!("continue with: etcdops resume {run}\nor abandon the run: etcdops runs abandon {run}")
+fn suggest_resuming(run: &str) -> Hint {
+    Hint::when("continue with", etcdops("resume").arg(run))
+        .or(Hint::when("abandon the run", etcdops("runs abandon").arg(run)))
 }
 
 /// The run of this account, or else the one whose journal a host has.

@@ -23,8 +23,8 @@ use super::settings::Settings;
 use super::takeover::Takeover;
 use super::{Context, Exit, Failure, catch_up, local_commands, local_disk, resume, run_retention, runs, secrets};
 use crate::base::files::write_private;
+use crate::base::hint::etcdops;
 use crate::base::id::RunId;
-use crate::base::quote::quote;
 use crate::base::sort::CollectMap;
 use crate::base::yaml;
 use crate::cluster::model::Model;
@@ -46,7 +46,7 @@ use crate::findings::login::COMMON_NAME;
 use crate::procedures::backup::access::read_certificate_user;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
-use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
+use crate::procedures::recovery::assess::text::{EXCEEDED, plan_again_hint};
 use crate::step::effects::BackupEffect;
 use crate::transport::Transport;
 use crate::ui::live;
@@ -303,7 +303,7 @@ fn check_agreed_loss(options: &ActOptions, plan: &Plan) -> Result<(), Failure> {
         return Ok(());
     }
     let failure = Failure { needs_new_plan: true, ..Failure::refused(EXCEEDED) };
-    Err(excess.into_iter().fold(failure, Failure::cause).cause("No data was replaced.").hint(PLAN_AGAIN))
+    Err(excess.into_iter().fold(failure, Failure::cause).cause("No data was replaced.").hint(plan_again_hint()))
 }
 
 fn defaults_to_newest_backup(runbook: &Runbook, given: &Parameters) -> bool {
@@ -319,7 +319,7 @@ fn load_runbook(context: &Context, catalogue: &Catalogue, name: &str) -> Result<
     let to_failure = |diagnostics: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))
             .snippet(yaml::render(diagnostics, &entry.source, screen.color_stderr, screen.stderr_columns))
-            .hint(format!("etcdops runbooks check {name}"))
+            .hint(etcdops("runbooks check").arg(name))
     };
 
     let document = entry.document().map_err(|diagnostics| to_failure(diagnostics))?;
@@ -341,8 +341,8 @@ pub(crate) async fn show_plan(
     let json = || serde_json::to_string_pretty(plan).map_err(|error| Failure::bug(error.to_string()));
     if let Some(path) = &options.plan_out {
         write_private(path, json()?.as_bytes()).map_err(|error| Failure::from_error(Exit::Usage, &error))?;
-        let file = quote(&path.to_string_lossy());
-        let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
+        let command = etcdops("apply").arg(path.display());
+        let apply = format!("Saved the plan to {}. To run it: {command}", path.display());
         ui.info(&ui.with_cluster_flags(&apply));
     }
 
@@ -403,7 +403,7 @@ pub(crate) fn fill_inventory_commands(plan: &mut Plan, settings: &Settings) -> R
     plan.cluster.restore_omitted_commands(&settings.cluster).map_err(|reason| {
         Failure::refused(reason)
             .cause("a saved plan takes these commands from the inventory; nothing was changed")
-            .hint("etcdops config show")
+            .hint(etcdops("config show"))
     })
 }
 

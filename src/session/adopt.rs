@@ -1,6 +1,7 @@
 //! Chooses between a run's local journal and its copies on the hosts.
 
 use super::{Context, Exit, Failure, dirs};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
@@ -44,7 +45,7 @@ fn is_done_or_abandoned(stored: &StoredRun) -> bool {
 pub(crate) fn parse_full_run_id(name: &str) -> Result<RunId, Failure> {
     name.parse().map_err(|_| {
         Failure::usage(format!("`{name}` is not a full run ID"))
-            .hint("to see the IDs of unfinished runs: etcdops health")
+            .hint(Hint::when("to see the IDs of unfinished runs", etcdops("health")))
     })
 }
 
@@ -183,7 +184,10 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
                     stored.id
                 ))
                 .cause("nothing was changed")
-                .hint(format!("once no other process is running it: etcdops resume {} --from {host}", stored.id)));
+                .hint(Hint::after(
+                    "once no other process is running it",
+                    etcdops("resume").arg(&stored.id).arg("--from").arg(host),
+                )));
             }
             Relation::Diverged(common) => return Err(diverged_journal_error(&stored.id, &host, common)),
         }
@@ -219,13 +223,12 @@ pub(crate) fn describe_remote_completion(later: &StoredRun) -> String {
 fn diverged_journal_error(run: &RunId, host: &str, common: usize) -> Failure {
     let own = Store::new(dirs::runs()).journal_path(run);
     let own = own.display();
-    Failure::refused(format!(
-        "the local journal of run {run} and its copy on {host} differ after record {common}"
-    ))
-    .cause("another machine resumed it while it was still running here, so nothing was changed")
-    .hint(format!(
-        "to use the copy on {host}, move the local journal: mv {own} {own}.aside\nthen run: etcdops resume {run} --from {host}"
-    ))
+    Failure::refused(format!("the local journal of run {run} and its copy on {host} differ after record {common}"))
+        .cause("another machine resumed it while it was still running here, so nothing was changed")
+        .hint(
+            Hint::repair(format!("to use the copy on {host}, move the local journal: mv {own} {own}.aside"))
+                .then(etcdops("resume").arg(run).arg("--from").arg(host)),
+        )
 }
 
 /// Fails if a process on this machine is still executing the run.

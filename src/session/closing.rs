@@ -6,6 +6,7 @@ use super::runs::LocalRuns;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, inventory_change};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
@@ -102,7 +103,7 @@ pub(crate) async fn report_outcome(
         if !shows_screen {
             ui.warn(sentence);
         }
-        ui.hint("etcdops health");
+        ui.hint(etcdops("health"));
     } else if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !shows_screen));
     }
@@ -152,7 +153,7 @@ fn fail_if_incomplete(plan: &Plan) -> Result<(), Failure> {
         return Ok(());
     }
     let failure = Failure::new(Exit::Degraded, format!("{} is incomplete", plan.runbook));
-    Err(plan.summary.left_out.iter().fold(failure, Failure::cause).hint("etcdops health"))
+    Err(plan.summary.left_out.iter().fold(failure, Failure::cause).hint(etcdops("health")))
 }
 
 /// Checks the cluster after a run. Members that the run started get a few seconds to join the others.
@@ -219,7 +220,7 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, unprinted_health: Option<&str
     if !sentences.is_empty() {
         ui.warn(&sentences.join(" "));
     }
-    ui.hint("etcdops health");
+    ui.hint(etcdops("health"));
 }
 
 /// The error of a run that did not succeed. `cluster` is the cluster's name and its state afterwards.
@@ -244,8 +245,8 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
     {
         failure = failure.cause(describe_availability(name, observed));
     }
-    if !ending.hints.is_empty() {
-        failure = failure.hint(ending.hints.join("\n"));
+    if !ending.hint.is_empty() {
+        failure = failure.hint(ending.hint);
     }
     failure
 }

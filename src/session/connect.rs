@@ -7,6 +7,7 @@ use super::remembered::read_last_record;
 use super::settings::{PasswordSource, Settings};
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::cluster::host::{ClusterConfig, Credentials, Host};
 use crate::connect::RealTransport;
@@ -21,7 +22,7 @@ pub(crate) struct Secrets {
 }
 
 fn tls_failure(error: &TlsError) -> Failure {
-    Failure::from_error(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
+    Failure::from_error(Exit::Usage, error).hint(Hint::when("to see where this path is set", etcdops("config show")))
 }
 
 fn attach_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {

@@ -193,7 +193,7 @@ impl Lines {
                     &format!("  {}{on} failed: {why}", paint.red("✗"), why = escape_controls(reason)),
                 );
                 if let Some(hint) = hint {
-                    let hint = self.ui.with_cluster_flags(&escape_controls(hint));
+                    let hint = self.ui.with_cluster_flags(&escape_controls(&hint.to_string()));
                     self.print_wrapped(TIME_INDENT, &format!("  {} {hint}", paint.cyan("hint:")));
                 }
             }

@@ -355,15 +355,15 @@ impl Ui {
     }
 
     /// Suggests the next command or action.
-    pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
+    pub fn hint(&self, hint: impl Into<Hint>) {
         let head = self.paint_stderr().cyan("hint:");
-        self.info(&self.wrap_for_stderr(&format!("{head} "), &self.adapt_hint(&hint.to_string())));
+        self.info(&self.wrap_for_stderr(&format!("{head} "), &self.adapt_hint(&hint.into())));
     }
 
     /// Like `hint`, but the alternatives need `-v`.
     pub fn suggest_next_step(&self, hint: &Hint) {
         let hint = self.cluster_flags().adapt(hint);
-        self.hint(&if self.shows_alternatives() { hint } else { hint.split_next_step().step });
+        self.hint(if self.shows_alternatives() { hint } else { hint.split_next_step().step });
     }
 
     /// Whether advice has all its options, instead of one next step.
@@ -416,8 +416,8 @@ impl Ui {
         self.options.format == Format::Json
     }
 
-    fn adapt_hint(&self, hint: &str) -> String {
-        self.cluster_flags().adapt(&Hint::parse(hint)).to_string()
+    fn adapt_hint(&self, hint: &Hint) -> String {
+        self.cluster_flags().adapt(hint).to_string()
     }
 
     fn wrap_for_stderr(&self, head: &str, body: &str) -> String {

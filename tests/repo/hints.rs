@@ -5,8 +5,11 @@ use etcdops::base::hint::SUBCOMMANDS;
 use super::sources::{self, Source};
 
 /// The only modules that may turn text into a hint, with the function that each of them calls.
-const PARSERS: [(&str, &str); 2] =
-    [("engine/run/driver/halt", "Hint::from_runbook"), ("engine/event/stored_hint", "Hint::from_old_journal")];
+const PARSERS: [(&str, &str); 3] = [
+    ("engine/run/driver/halt", "Hint::from_runbook"),
+    ("procedures/recovery/checks/disk", "Hint::from_runbook"),
+    ("engine/event/stored_hint", "Hint::from_old_journal"),
+];
 
 /// Modules whose text is a manual, an example or a file, and not advice.
 const MANUALS: [&str; 8] = [

@@ -11,6 +11,7 @@ use super::lines::WrittenHosts;
 use super::{backups, hidden, peers, runbooks};
 use crate::base::duration::Span;
 use crate::base::files::{FileError, read_private_bytes, read_private_secret};
+use crate::base::hint::etcdops;
 use crate::base::humanize::format_count;
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
@@ -122,7 +123,8 @@ fn check_client_certificate(material: &tls::TlsMaterial, now: Timestamp) -> Find
     let own = material.own_certificate();
     // A certificate that is not valid yet needs the correct time, not a renewal.
     let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
-    let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
+    let renew = etcdops("certs renew").arg("--client");
+    let remedy = if has_expired { format!("; renew it: {renew}") } else { String::new() };
     let expired_ca = material.own_limiting_ca().filter(|ca| ca.not_after < now);
     let expired_ca = expired_ca.map(|ca| format!("has an expired CA, `{}`", ca.subject.escape_debug()));
     if let Some(reason) = own.and_then(|own| own.validity_error(now)).or(expired_ca) {
@@ -347,7 +349,7 @@ fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
     match service.find_absence() {
         Some(Absence::Reset) if is_new => format!("{}; to add it: kubeadm join --control-plane", Absence::Reset.text()),
         Some(Absence::NotInstalled) if !is_new => {
-            format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")
+            format!("{unnamed}. If the host was rebuilt: {}", etcdops("remove-member").arg(name))
         }
         Some(absence @ (Absence::Reset | Absence::ManifestMissing)) => {
             let hint = fill_member_hint(&absence.hint(), name, name);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::driver::RunResult;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::engine::event::{Operator, RunOutcome};
@@ -33,7 +34,7 @@ pub enum LockError {
     #[error("cannot check whether another run has locked {host}: {reason}")]
     Unreadable { host: String, reason: String },
     #[error("failed to lock {host}: {error}")]
-    Failed { host: String, error: CallError, hint: String },
+    Failed { host: String, error: CallError, hint: Hint },
 }
 
 /// A failed attempt to lock the hosts, after its markers were removed again.
@@ -294,26 +295,28 @@ impl MarkerWriter<'_> {
         is_other_run || (is_other_process && !self.adopt)
     }
 
-    fn failure_hint(&self, host: &str, needed: bool, error: &CallError) -> String {
+    fn failure_hint(&self, host: &str, needed: bool, error: &CallError) -> Hint {
         if self.plan.cluster.statefulset.is_some() {
-            return error.remedy().unwrap_or_else(|| op::CHECK_CONNECTIONS_HINT.to_owned());
+            return error.remedy().unwrap_or_else(op::check_connections_hint);
         }
         if error.fault == Fault::DiskFull {
-            return format!("free disk space on {host}, then repeat this command");
+            return Hint::repair(format!("free disk space on {host}, then repeat this command"));
         }
         if !needed {
-            return format!("fix the cause, or power off {host}");
+            return Hint::text(format!("fix the cause, or power off {host}"));
         }
         if !matches!(error.fault, Fault::Connect | Fault::Timeout) || !error.is_unreachable() {
-            return "fix the cause, because the run has steps on that host".to_owned();
+            return Hint::text("fix the cause, because the run has steps on that host");
         }
 
         let if_gone = if self.adopt {
-            format!("if it is gone for good, abandon the run: etcdops runs abandon {}", self.plan.run)
+            Hint::when("if it is gone for good, abandon the run", etcdops("runs abandon").arg(&self.plan.run))
         } else {
-            "if it is gone for good, see how to replace it: etcdops health".to_owned()
+            Hint::when("if it is gone for good, see how to replace it", etcdops("health"))
         };
-        format!("power on {host}, then repeat this command\n{if_gone}\nto test the connection: etcdops config check")
+        Hint::repair(format!("power on {host}, then repeat this command"))
+            .line(if_gone)
+            .otherwise(Hint::when("to test the connection", etcdops("config check")))
     }
 }
 
@@ -391,11 +394,12 @@ pub(super) fn report_remaining_markers(ending: RunResult, plan: &Plan, hosts: &[
         _ => ending.causes([format!("Failed to unlock {hosts}.")]),
     };
 
+    let unlock_with = |command| Hint::when("to remove the lock once it is reachable", etcdops(command).arg(run));
     if !began {
-        return ending.hints([format!("to remove the lock once it is reachable: etcdops runs abandon {run}")]);
+        return ending.hint(unlock_with("runs abandon"));
     }
-    if ending.hints.is_empty() {
-        ending.hints.push(format!("to remove the lock once it is reachable: etcdops resume {run}"));
+    if ending.hint.is_empty() {
+        ending.hint = unlock_with("resume");
     }
     ending.with_abandon_hint(run)
 }

@@ -7,6 +7,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
+use crate::base::hint::Hint;
 use crate::base::join::join_all;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::ClusterConfig;
@@ -21,7 +22,7 @@ use crate::observe::peer_ports::listeners_to_restart;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::op::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, Observation, Observations, Query};
+use crate::op::{ALLOW_FORWARDING_HINT, CallError, Fault, Observation, Observations, Query, check_connections_hint};
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
@@ -81,14 +82,14 @@ async fn query_and_build(request: &Request<'_>, transport: &dyn Transport) -> Pl
 
 /// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
 fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
-    let refusal = |reason: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) };
+    let refusal = |reason: String, hint: Hint| Refusal { hint: Some(hint), ..Refusal::at("", reason) };
     if let Some(proxy) = observed.describe_hiding_proxy() {
-        return Some(refusal(proxy, USE_MEMBERS));
+        return Some(refusal(proxy, USE_MEMBERS.into()));
     }
 
     let has_no_login = |state: &MemberState| state.symptom().is_some_and(Symptom::is_failed_login);
     if !observed.member_list_known && request.dead.is_empty() && observed.members.iter().all(has_no_login) {
-        return Some(refusal(observed.members.first()?.cause.as_ref()?.message.clone(), CHECK_CONNECTIONS_HINT));
+        return Some(refusal(observed.members.first()?.cause.as_ref()?.message.clone(), check_connections_hint()));
     }
 
     let is_blocked = |state: &MemberState| state.symptom() == Some(Symptom::ForwardingDisabled);
@@ -98,7 +99,7 @@ fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<R
         .iter()
         .find(|state| is_blocked(state) && (!observed.member_list_known || is_requested(state)))?;
     let cause = hidden.cause.as_ref()?;
-    Some(refusal(cause.message.clone(), ALLOW_FORWARDING_HINT))
+    Some(refusal(cause.message.clone(), Hint::repair(ALLOW_FORWARDING_HINT)))
 }
 
 /// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster

@@ -36,7 +36,7 @@ fn refused_plans_give_the_recorded_hints() {
     let scenarios = scenario::build_recorded();
 
     let refusals = scenarios.iter().filter_map(|scenario| scenario.plan(&runbooks).err()).flatten();
-    compare("refused", refusals.filter_map(|refusal| refusal.hint.as_deref().map(Hint::parse)));
+    compare("refused", refusals.filter_map(|refusal| refusal.hint));
 }
 
 #[test]
@@ -70,9 +70,7 @@ fn fail_at_each_change(scenario: &PlanScenario, plan: &Plan) -> Vec<Hint> {
         world.inject(change, when, fault);
 
         let result = continue_run(&world, &confirmation, &journal, Interruption::None);
-        hints.extend(
-            result.filter(|result| !result.hints.is_empty()).map(|result| Hint::parse(&result.hints.join("\n"))),
-        );
+        hints.extend(result.map(|result| result.hint).filter(|hint| !hint.is_empty()));
     }
     hints
 }
