@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use clap::Command;
 
 use super::scan::{Flag, Scan, find_flag};
+use crate::base::hint::{Hint, etcdops};
 use crate::session::Failure;
 use Meaning::{Differs, Same};
 

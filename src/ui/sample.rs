@@ -70,7 +70,7 @@ pub(super) fn events() -> Vec<Event> {
                 on,
                 CallEnd::failed(
                     "the unit ended with status 1: listen tcp 10.0.0.2:2380: bind: address already in use".to_owned(),
-                    Some("`ss -ltnp` on etcd-2 shows who listens".to_owned()),
+                    Some("`ss -ltnp` on etcd-2 shows who listens".into()),
                 ),
             ),
         ),

@@ -242,8 +242,9 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
+    use crate::base::hint::etcdops;
     use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, three_voters, with_context};
-    use crate::step::{Action, NotDone};
+    use crate::step::{Action, Infeasible, NotDone};
 
     fn add(learner: bool) -> MemberAdd {
         MemberAdd {
