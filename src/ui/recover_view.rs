@@ -9,12 +9,25 @@ pub use self::menu::{
     Listing, choose_question, describe_check_start, describe_nothing_to_recover, list_menu_rows, render,
 };
 use super::Ui;
+use super::health_view::changes;
+use crate::cluster::description::Difference;
 use crate::cluster::host::ClusterConfig;
 use crate::findings::problem::Problem;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::health::verdict::Health;
 use crate::procedures::recovery::planner::{Choices, Findings};
+
+/// The differences share the screen with the hosts and the menu.
+const MAX_LINES_OF_CHANGES: usize = 3;
+
+pub fn print_changes(ui: &Ui, differences: &[Difference]) {
+    if !ui.is_json()
+        && let Some(text) = changes::render(ui, differences, MAX_LINES_OF_CHANGES)
+    {
+        ui.info(&text);
+    }
+}
 
 fn describe_state(data_dir: &DataDirState) -> &'static str {
     if !data_dir.has_data {
@@ -64,6 +77,7 @@ pub fn print_json(
     found: &Findings,
     choices: &Choices,
     first_problem: Option<&Problem>,
+    differences: &[Difference],
 ) {
     let with_flags = |problem: &Problem| Problem { hint: ui.cluster_flags().adapt(&problem.hint), ..problem.clone() };
     let recommended = choices.recommended.filter(|_| choices.repair.is_none());
@@ -73,6 +87,7 @@ pub fn print_json(
         "verdict": health.verdict,
         "quorum": health.quorum,
         "problem": first_problem.map(with_flags),
+        "differences": changes::build_documents(differences),
         "copies": found.data_dirs.iter().map(build_data_dir_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": recommended.map(|at| &choices.all[at].method),

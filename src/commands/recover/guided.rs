@@ -53,10 +53,10 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
 
     let mut survey = Survey::take(restorer, &[]).await?;
     let state = ClusterState::of(restorer, &survey);
-    let Advice { problem, repair } = survey.advise(restorer);
+    let Advice { problem, repair, differences } = survey.advise(restorer);
     let mut choices = list_choices(restorer, &mut survey, state, repair).await?;
     if ui.is_json() {
-        recover_view::print_json(ui, cluster, &survey.health, &survey.found, &choices, problem.as_ref());
+        recover_view::print_json(ui, cluster, &survey.health, &survey.found, &choices, problem.as_ref(), &differences);
     }
 
     let only_lists = only_lists_choices(options, &choices);
@@ -65,6 +65,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     if state == ClusterState::Serving && !offers_repair {
         survey.health.add_backup_hints(&survey.found.evidence, &read_backup_list(cluster).unwrap_or_default());
         let problem = check_step(context, problem, &choices).await;
+        recover_view::print_changes(ui, &differences);
         return Ok(report_no_recovery(restorer, &survey, &choices, problem.as_ref()));
     }
 
@@ -84,6 +85,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     if state == ClusterState::Serving {
         choices = Choices { all: Vec::new(), recommended: None, ..choices };
     }
+    recover_view::print_changes(ui, &differences);
     ui.info("");
     ui.data(&recover_view::render(ui, &survey.found, &choices, listing));
 

@@ -6,6 +6,7 @@ use super::{BACKUP_TIMEOUT, Restorer};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::timeouts::observe_after_logins;
+use crate::cluster::description::Difference;
 use crate::cluster::host::Host;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::BackupList;
@@ -55,6 +56,8 @@ pub(super) struct Advice {
     /// The first problem, with its step.
     pub(super) problem: Option<Problem>,
     pub(super) repair: Option<FirstRepair>,
+    /// What has changed on the affected hosts.
+    pub(super) differences: Vec<Difference>,
 }
 
 impl Survey {
@@ -157,7 +160,8 @@ impl Survey {
         let repair = self.planner(restorer).choose_steps(&mut health.report);
         let has_step = health.is_bad() || is_short(restorer.settings, &evidence.observed);
         let first = health.alerting().next().filter(|problem| has_step || planner::needs_planner(problem, false));
-        Advice { problem: first.cloned(), repair }
+        let problem = first.cloned();
+Advice { problem, repair, differences: health.differences }
     }
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.

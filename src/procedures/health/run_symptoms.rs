@@ -25,7 +25,7 @@ pub fn is_symptom(result: &CheckResult, run: &RunSummary, evidence: &Evidence) -
         Code::LearnerNotPromoted => is_on_own_hosts && !run.kind().only_starts,
         Code::EvenVoterCount | Code::StrayEndpoint => has_changed_members(run),
         Code::ServiceNotEnabled => result.hosts.iter().all(|host| run.changes.joined.contains(host)),
-        Code::HostFenced | Code::HostFrozen | Code::OverrideActive => !run.progress.left.is_empty(),
+        Code::HostFenced | Code::HostFrozen | Code::OverrideActive => is_on_own_hosts && !run.progress.left.is_empty(),
         Code::VersionsDiffer | Code::DowngradeInProgress => matches!(run.runbook.as_str(), "upgrade" | "converge"),
         Code::SettingsDiffer => run.runbook == "change-settings",
         _ => false,

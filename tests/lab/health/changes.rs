@@ -161,6 +161,7 @@ fn a_drop_in_is_put_back_although_monitoring_saw_it_before_the_restart() {
     let advice = wait_for_advice(&lab, &format!("remove LimitAS from {drop_in}"));
     let screen = read_first_screen(&lab);
     assert_has(&screen, &["changed: On etcd-2, LimitAS is 20M"]);
+    assert_has(&said(&lab.etcdops(&["recover"])), &["changed: On etcd-2, LimitAS is 20M", "remove LimitAS from"]);
 
     let json = lab.etcdops(&["health", "-o", "json"]).stdout;
     let document: Value = serde_json::from_str(&json).unwrap();
