@@ -37,7 +37,7 @@ fn data_that_was_moved_as_root_gets_its_owner_back() {
     );
 
     let advice = await_advice(&lab, "chown");
-    let repair = advice.hint.split('`').find(|part| part.starts_with("chown")).unwrap();
+    let repair = advice.hint.lines().find_map(|line| line.strip_prefix("On etcd-3: ")).unwrap();
     assert!(repair.ends_with(" /srv/etcd"), "{advice:#?}");
     lab.exec("etcd-3", repair);
     lab.run_step(&advice.steps[0]);
