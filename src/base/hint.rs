@@ -61,7 +61,7 @@ impl Hint {
         Self::from_lines(text.into().split('\n').map(Line::text).collect())
     }
 
-    /// A concrete change that the operator makes by hand. To check or to compare something is no repair.
+    /// A concrete change that removes a cause, usually by hand. To check or to compare something is no repair.
     pub fn repair(repair: impl Into<Self>) -> Self {
         let mut hint = repair.into();
         hint.step.iter_mut().for_each(|line| line.is_repair = true);

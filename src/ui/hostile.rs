@@ -196,6 +196,7 @@ fn backups_and_recovery_options_escape_hostile_names() {
             &found,
             &choices,
             build_health().alerting().next(),
+            &[],
         );
         assert_harmless("recover", &captured.stdout());
     }

@@ -210,7 +210,7 @@ fn advise_common_ca(mismatch: Mismatch, odd: &[&PeerFiles], model: &PeerFiles) -
     // A renewal signs with a CA that the host trusts, and does not apply to auto-TLS.
     let can_renew = |files: &&PeerFiles| files.server.is_some() && files.trusts(files) == Some(false);
     match mismatch {
-        Mismatch::Certificate if odd.iter().all(can_renew) => Hint::from(renew).otherwise(without_ca_key(by_hand)),
+        Mismatch::Certificate if odd.iter().all(can_renew) => Hint::repair(renew).otherwise(without_ca_key(by_hand)),
         Mismatch::Certificate => by_hand,
         Mismatch::TrustedCas => Hint::repair(describe_ca_copy(odd, model, &ca)),
         Mismatch::Both => Hint::repair(describe_ca_copy(odd, model, &ca)).and_run(renew).or(without_ca_key(by_hand)),
@@ -259,7 +259,7 @@ fn find_lack(hosts: &[PeerFiles], usage: KeyUsage) -> Option<OddFiles> {
     let by_hand = Hint::repair(format!("On {names}, reissue {} with {usage}", list_paths(files.iter().copied())));
     Some(OddFiles {
         text,
-        hint: Hint::from(etcdops("certs renew").args(&lacking)).otherwise(without_ca_key(by_hand)),
+        hint: Hint::repair(etcdops("certs renew").args(&lacking)).otherwise(without_ca_key(by_hand)),
         label: format!("lacks {usage}"),
         fingerprints: files.into_iter().filter_map(fingerprint_leaf).collect(),
         hosts: lacking,

@@ -161,7 +161,7 @@ impl Survey {
         let has_step = health.is_bad() || is_short(restorer.settings, &evidence.observed);
         let first = health.alerting().next().filter(|problem| has_step || planner::needs_planner(problem, false));
         let problem = first.cloned();
-Advice { problem, repair, differences: health.differences }
+        Advice { problem, repair, differences: health.differences }
     }
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.

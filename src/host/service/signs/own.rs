@@ -244,7 +244,8 @@ pub const SIGNS: &[Sign] = &[
         }))
     },
     fixable(&["input/output error"], "the disk reported I/O errors", || {
-        Hint::repair("Check `dmesg` on {host} and repair or replace the disk").and_run(replace_command())
+        (Hint::text("Check `dmesg` on {host} and ") + Hint::repair("repair or replace the disk"))
+            .and_run(replace_command())
     }),
     Sign {
         when: When::ExitedOrRunning,

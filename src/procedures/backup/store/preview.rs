@@ -74,6 +74,10 @@ impl Transport for PreviewTransport<'_> {
         self.world.preconnect(hosts);
     }
 
+    fn require_login(&self, host: &str) {
+        self.world.require_login(host);
+    }
+
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.world.await_login(to, timeout)
     }

@@ -51,6 +51,10 @@ impl Transport for MemberListTap<'_> {
         self.transport.preconnect(hosts);
     }
 
+    fn require_login(&self, host: &str) {
+        self.transport.require_login(host);
+    }
+
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.transport.await_login(to, timeout)
     }

@@ -10,6 +10,7 @@ use super::{Planner, Sequence, advice};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::sort::StableSort;
+use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{CheckResult, Outcome, Report};
 use crate::procedures::recovery::assess::Assessment;
@@ -325,7 +326,7 @@ impl MemberAdvisor<'_> {
     /// Whether etcd accepts a new member once this one is removed. Older versions refuse while another voter is down.
     fn can_replace(&self, member: &MemberCondition) -> bool {
         let observed = &self.planner.findings.evidence.observed;
-        let id = observed.on_host(&member.name).and_then(|row| row.id());
+        let id = observed.on_host(&member.name).and_then(MemberState::id);
         let mut rest = observed.model();
         rest.members.retain(|other| other.id != id);
         check_can_add(&rest).is_ok()

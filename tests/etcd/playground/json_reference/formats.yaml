@@ -131,9 +131,10 @@ formats:
     text: >-
       Printed by `recover` without a method. `copies` has the data directory of each host, and `choices` the single methods. `way` names the method. Use
       `recommended_command`, which is `null` if etcdops recommends nothing, or a repair first. `problem` is the first problem of `health`, with the next step.
-    only: [cluster, verdict, quorum, problem, copies, choices, full, recommended, recommended_command, better]
+    only: [cluster, verdict, quorum, problem, differences, copies, choices, full, recommended, recommended_command, better]
     types:
       problem: like one of the `problems` of `health`
+      differences: objects
       copies: objects with `host`, `state` and `revision`
       choices: objects with `way`, `command`, `loses` and `refused`
       full: like one of `choices`
