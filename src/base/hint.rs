@@ -29,7 +29,7 @@ use super::sort::StableSort;
 /// | `.then(start)` | `Then run: etcdops start` on the next line |
 /// | `.or(recover)` | `or run: etcdops recover`, an alternative |
 /// | `+ start` | The command in the prose of the last line. It is never offered on its own. |
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hint {
     /// Empty if the hint is only an alternative to whatever it is appended to.
     step: Vec<Line>,
@@ -37,7 +37,7 @@ pub struct Hint {
     alternatives: Vec<Alternative>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Alternative {
     /// It gives something up, so it does not become the step just because the step is refused.
     needs_decision: bool,
@@ -288,6 +288,17 @@ fn extend_with_new<T: PartialEq>(known: &mut Vec<T>, items: Vec<T>) {
 impl fmt::Display for Hint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.all_lines().map(Line::to_string).collect::<Vec<_>>().join("\n"))
+    }
+}
+
+/// Shows the lines as they are printed, because their parts would fill a screen.
+impl fmt::Debug for Hint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let NextStep { step, alternatives } = self.split_next_step();
+        f.debug_struct("Hint")
+            .field("step", &step.to_string())
+            .field("alternatives", &alternatives.to_string())
+            .finish()
     }
 }
 

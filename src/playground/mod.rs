@@ -115,7 +115,7 @@ impl PlaygroundError {
             }
             Self::BrokenState { path, .. } => {
                 let dir = path.parent().unwrap_or(path).display();
-                Hint::repair(format!("check that no etcd is running in {dir}, then remove that directory"))
+                Hint::text(format!("check that no etcd is running in {dir}, then remove that directory"))
             }
             Self::ConfigMismatch { .. } => Hint::when("delete the existing playground first", down),
             Self::PortTaken { .. } => {
@@ -130,7 +130,7 @@ impl PlaygroundError {
                 Hint::when("to inspect it", status).otherwise(Hint::when("to delete it", down))
             }
             Self::DirInUse { pid, .. } | Self::DirStillInUse { pid, .. } | Self::StopFailed { pid, .. } => {
-                Hint::repair(format!("check it with `ps -fp {pid}`, stop it, and try again"))
+                Hint::text(format!("check it with `ps -fp {pid}`, stop it, and try again"))
             }
             Self::ForeignFiles { path, .. } => Hint::repair(format!("move {} away and try again", path.display())),
             Self::NotFound | Self::NoKeys => up.arg("--sample").into(),

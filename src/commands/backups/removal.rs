@@ -78,7 +78,7 @@ impl BackupCommands<'_> {
             let path = quote(&directory.to_string_lossy());
             Failure::refused(format!("cannot remove {name}: {error}"))
                 .cause(UNDONE)
-                .hint(Hint::repair(format!("check its contents, then delete it yourself: rm -r {path}")))
+                .hint(Hint::text(format!("check its contents, then delete it yourself: rm -r {path}")))
         })
     }
 
