@@ -93,7 +93,13 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<Unh
         text.push_str(&format!(" {}", only.text()));
         // Further lines are for clusters that still have a quorum.
         let first = only.hint().lines().next().unwrap_or_default();
-        hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { add_checks(first) };
+        // Silence alone is no reason for a recovery.
+        let is_premature = stopped == 0 && first.first_step() == Some(&etcdops("recover"));
+        if only.reason() == Some(Reason::EndpointWrong) {
+            hint = first;
+        } else if !is_premature {
+            hint = add_checks(first);
+        }
         unhealthy.clear();
     }
     if refuses_all_tunnels(evidence) {

@@ -297,7 +297,7 @@ fn unstarted_member_is_not_reported_on_an_unknown_host() {
     let health = judge_in(&cluster, &evidence(true, vec![row(1), row(2), row(3), unstarted]));
     let unknown_host = crate::findings::problem::Code::MemberNotInInventory;
     assert!(health.problems().iter().all(|problem| problem.code != unknown_host), "{}", hints(&health));
-    assert!(hints(&health).contains("etcdops recover"), "{}", hints(&health));
+    assert!(hints(&health).contains("etcdops remove-member"), "{}", hints(&health));
 }
 
 #[test]
