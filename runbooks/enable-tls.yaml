@@ -85,7 +85,9 @@ steps:
 
           - id: clients
             phase:
-              title: ${{ 'Require client certificates' if client_certs else 'Close plain HTTP' if require else 'Add TLS for clients' }}, with a rolling restart
+              title: >-
+                ${{ 'Require client certificates' if client_certs else 'Close plain HTTP' if require else 'Add TLS for clients' }},
+                with a rolling restart
               running: ${{ 'Requiring client certificates' if client_certs else 'Closing plain HTTP' if require else 'Adding TLS for clients' }}
               done: ${{ 'Required client certificates' if client_certs else 'Closed plain HTTP' if require else 'Added TLS for clients' }}
             for_each: ordered | select('in', facts.tls.clients) | list

@@ -141,8 +141,8 @@ fn an_alarm_that_is_raised_during_the_run_stops_the_removal() {
     let setting = (world, cluster);
     let plan = prepared(&setting, "remove-member", json!({ "member": "etcd-2" })).unwrap();
     let ended = told(&setting.0, &plan, At::Begins("out/remove"), |world| world.raise_alarm("etcd-2", "CORRUPT"));
-    let (reason, _) = ended.failed.unwrap();
-    assert!(reason.contains("etcdops replace-member etcd-1"), "{reason}");
+    let (reason, hint) = ended.failed.unwrap();
+    assert_eq!(hint.as_deref(), Some("etcdops replace-member etcd-1"), "{reason}");
     assert_eq!(setting.0.members().len(), 3);
 }
 

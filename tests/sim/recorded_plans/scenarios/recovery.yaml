@@ -31,10 +31,9 @@ recover-from-survivor:
   with a CORRUPT alarm: {size: 2, setup: [raise_alarm etcd-1 CORRUPT, destroy_host etcd-2], dead: [etcd-2]}
   with Kubernetes data: {size: 2, setup: [add_kubernetes_data, take_backup last, edit_backup revision 5000, destroy_host etcd-2], dead: [etcd-2]}
   with Kubernetes data that is only in the WAL:
-    size: 2
-    setup: [add_kubernetes_data, destroy_host etcd-2]
+    setup: [add_kubernetes_data, destroy_host etcd-2, destroy_host etcd-3]
     replies: {data_dirs: {etcd-1: {unapplied: 2}}}
-    dead: [etcd-2]
+    dead: [etcd-2, etcd-3]
   whose peer URL is the default:
     size: 2
     setup: [destroy_host etcd-2]
