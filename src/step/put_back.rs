@@ -4,6 +4,7 @@ use super::explain::{Explanation, Reason, explain};
 use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::description::{Difference, Reference, Topic};
+use crate::cluster::version::Version;
 use crate::host::service::{ActiveState, ServiceState};
 use crate::host::settings::catalog;
 
@@ -31,6 +32,7 @@ impl PutBack {
                 && difference.is_suspect
                 && difference.is_in_effect
                 && !is_put_back(difference, service)
+                && !is_upgrade(difference)
         };
         let mut suspects: Vec<&Difference> = differences.iter().filter(is_cause).collect();
         if !service.is_down() {
@@ -89,6 +91,12 @@ fn is_tuning(difference: &Difference) -> bool {
 fn has_moved(suspects: &[&Difference]) -> bool {
     suspects.iter().any(|difference| difference.topic == Topic::Addresses)
         && suspects.iter().any(|difference| difference.topic == Topic::Setting && difference.name.ends_with("-urls"))
+}
+
+/// A newer etcd may have converted the data, so that the earlier version cannot start with it.
+fn is_upgrade(difference: &Difference) -> bool {
+    let [old, new] = [&difference.old, &difference.new].map(|value| value.to_string().parse::<Version>().ok());
+    difference.topic == Topic::Version && new > old
 }
 
 /// Whether only the running process still has the changed setting.
