@@ -95,7 +95,8 @@ impl<T: Testbed> Runner<T> {
         let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
         let output = join_words(&(refusal + &listed));
         // Without a spare host, the operator must find the unknown fault that the advice reports, or abandon its host.
-        let names_broken_host = self.has_hidden_fault && output.contains("etcd has failed on");
+        let names_change = document["differences"].as_array().is_some_and(|differences| !differences.is_empty());
+        let names_broken_host = self.has_hidden_fault && (names_change || output.contains("etcd has failed on"));
         // A suspect backup has the latest writes, and a host has those of another history.
         let has_rival_backup =
             output.contains("is skipped (possibly behind)") && output.contains("of another history on");
