@@ -4,20 +4,33 @@ use super::Listing;
 
 const MAX_MESSAGE_CHARS: usize = 200;
 
-/// Messages about the host or about an unsuitable version of etcd.
-const OTHER_ERRORS: &[&str] = &[
+/// Messages about an unsuitable version of etcd.
+const VERSION_ERRORS: &[&str] = &[
     "detected disallowed",
     "is not supported",
     "invalid downgrade",
     "lower than determined cluster version",
     "unmarshal should never fail",
-    "no space left",
-    "ermission denied",
-    "read-only file system",
-    "too many open files",
-    "cannot allocate memory",
-    "out of memory",
+];
+
+/// The errors with which a host refuses an operation, whatever the files contain. An I/O error is not among them.
+const HOST_ERRORS: &[&str] = &[
     "address already in use",
+    "cannot allocate memory",
+    "device or resource busy",
+    "disk quota exceeded",
+    "ermission denied",
+    "file already locked",
+    "file too large",
+    "function not implemented",
+    "no locks available",
+    "no space left",
+    "operation not permitted",
+    "operation not supported",
+    "out of memory",
+    "read-only file system",
+    "resource temporarily unavailable",
+    "too many open files",
 ];
 
 /// Messages with which etcd exits because of its data, without a panic.
@@ -40,7 +53,8 @@ pub(super) fn find_data_rejection(listing: &Listing) -> Option<String> {
     let text = listing.exit_message.as_deref()?.trim();
     let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
     let panics = text.starts_with("panic: ") || text.contains("\"level\":\"panic\"");
-    if changed > ended || contains_any(OTHER_ERRORS) || !panics && !contains_any(DATA_ERRORS) {
+    let has_other_cause = contains_any(VERSION_ERRORS) || contains_any(HOST_ERRORS);
+    if changed > ended || has_other_cause || !panics && !contains_any(DATA_ERRORS) {
         return None;
     }
     Some(format!("etcd ended because of this data: {}", extract_message(text)))

@@ -130,6 +130,8 @@ fn data_that_etcd_has_refused_is_not_intact() {
     assert_eq!(find_data_rejection(&listing(panic, 101)), None, "other data lies there now");
     for of_the_host in [
         "panic: write /var/lib/etcd/x: no space left on device",
+        r#"{"level":"fatal","msg":"failed to read WAL, cannot be repaired","error":"file too large"}"#,
+        r#"{"level":"fatal","msg":"failed to open WAL","error":"open 0-0.wal: operation not permitted"}"#,
         r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp: bind: address already in use"}"#,
         "panic: detected disallowed v2 WAL for stage --v2-deprecation=write-only",
     ] {
