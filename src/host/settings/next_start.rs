@@ -434,7 +434,7 @@ fn check_flags(config: &ConfigState, ground: &StartEnvironment) -> Vec<StartFaul
     if version.rejects_duplicate_settings()
         && let Some(duplicates) = DuplicateSettings::find(config)
     {
-        faults.push(StartFault::fatal(None, format!("{duplicates}, which etcd rejects"), DuplicateSettings::REMEDY));
+        faults.push(StartFault::fatal(None, duplicates.to_string(), DuplicateSettings::REMEDY));
     }
     faults
 }

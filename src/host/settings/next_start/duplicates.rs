@@ -43,7 +43,7 @@ impl fmt::Display for DuplicateSettings {
         let flags = describe_places(self.0.iter().map(|duplicate| &duplicate.flag));
 
         let verb = if names.len() == 1 { "is also given as a flag" } else { "are also given as flags" };
-        write!(out, "{}{variables} {verb}{flags}", and_list(&names))
+        write!(out, "{}{variables} {verb}{flags}, which etcd rejects", and_list(&names))
     }
 }
 
