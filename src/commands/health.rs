@@ -119,8 +119,9 @@ pub(crate) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let mut rounds = Rounds::default();
     let deadline = Instant::now() + timeout.0;
     let (evidence, mut health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
+    let store = rounds.backup_store.found.as_ref();
     let examination =
-        Examination { settings: &settings, transport: &transport, evidence: &evidence, runs: &rounds.runs };
+        Examination { settings: &settings, transport: &transport, evidence: &evidence, runs: &rounds.runs, store };
     choose_next_step(context, examination, &mut health, deadline).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.options.format, &health), with_flags(&health, &context.ui.cluster_flags()).problems()))
@@ -139,7 +140,8 @@ async fn once(
     if mode == Mode::Again {
         point_to_recover(settings, &evidence, &mut health);
     } else {
-        let examination = Examination { settings, transport, evidence: &evidence, runs: &rounds.runs };
+        let store = rounds.backup_store.found.as_ref();
+        let examination = Examination { settings, transport, evidence: &evidence, runs: &rounds.runs, store };
         choose_next_step(context, examination, &mut health, deadline).await;
     }
 
@@ -155,7 +157,7 @@ async fn once(
 
 /// Takes the steps of a bad `health` from the planner, and replaces the first one if its command would be refused.
 async fn choose_next_step(context: &Context, examination: Examination<'_>, health: &mut Health, deadline: Instant) {
-    let Examination { settings, transport, evidence, runs } = examination;
+    let Examination { settings, transport, evidence, runs, .. } = examination;
     let format = context.ui.options.format;
     let least =
         if format == Format::Table && settings.timeout.is_none() { LEAST_TIME_FOR_STEP } else { Duration::ZERO };

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::Context;
-use super::backups::read_backup_list;
 use super::remembered::read_last_record;
 use super::settings::Settings;
 use super::takeover::FailedRecoveries;
@@ -11,6 +10,7 @@ use crate::base::timeouts;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
+use crate::etcd_files::BackupList;
 use crate::findings::problem::Code;
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;
@@ -65,6 +65,8 @@ pub(crate) struct Examination<'a> {
     pub(crate) transport: &'a dyn Transport,
     pub(crate) evidence: &'a Evidence,
     pub(crate) runs: &'a KnownRuns,
+    /// `None`: the backup store is unreadable or hangs, which is a problem of its own.
+    pub(crate) store: Option<&'a BackupList>,
 }
 
 /// Reads the members' data, and puts the planner's steps into the hints. After `timeout` they point to `recover`.
@@ -74,7 +76,7 @@ pub(crate) async fn ask_planner(
     health: &mut Health,
     timeout: Duration,
 ) {
-    let Examination { settings, transport, evidence, runs } = examination;
+    let Examination { settings, transport, evidence, runs, store } = examination;
     let cluster = &settings.cluster;
     let read = async {
         let mut found = planner::find_data(cluster, evidence, transport, settings.query_timeout()).await;
@@ -93,9 +95,8 @@ pub(crate) async fn ask_planner(
         return;
     }
 
-    // An unreadable backup store has a problem of its own too.
-    let store = read_backup_list(cluster).unwrap_or_default();
-    let backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
+    let known = found.known(record.as_ref());
+    let backups = store.map_or_default(|store| BackupFound::of(store, cluster, &known, context.now()));
     let goal = Goal { declared: count_declared_voters(settings), ..Goal::default() };
     let planner = Planner { cluster, findings: &found, backups: &backups, record: record.as_ref(), goal: &goal };
     planner.choose_steps(&mut health.report);
