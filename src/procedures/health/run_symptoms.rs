@@ -23,7 +23,8 @@ pub fn is_symptom(result: &CheckResult, run: &RunSummary, evidence: &Evidence) -
         }
         Code::QuorumLost | Code::ClusterUnreachable => has_only_held_members_down(run, evidence),
         Code::LearnerNotPromoted => is_on_own_hosts && !run.kind().only_starts,
-        Code::EvenVoterCount | Code::StrayEndpoint => has_changed_members(run),
+        Code::EvenVoterCount => has_changed_members(run),
+        Code::StrayEndpoint => result.hosts.iter().all(|host| has_removed_member_of(host, run)),
         Code::ServiceNotEnabled => result.hosts.iter().all(|host| run.changes.joined.contains(host)),
         Code::HostFenced | Code::HostFrozen | Code::OverrideActive => is_on_own_hosts && !run.progress.left.is_empty(),
         Code::VersionsDiffer | Code::DowngradeInProgress => matches!(run.runbook.as_str(), "upgrade" | "converge"),
@@ -55,6 +56,12 @@ pub fn is_obstacle(result: &CheckResult, run: &RunSummary) -> bool {
 fn has_changed_members(run: &RunSummary) -> bool {
     let has_removed = run.changes.effects.iter().any(|effect| matches!(effect, Effect::RemovesMember(_)));
     has_removed || run.rewrites_history() || !run.changes.joined.is_empty()
+}
+
+/// `place` is a host, or an endpoint without one. A recovery removes the members of hosts on which it has no step.
+fn has_removed_member_of(place: &String, run: &RunSummary) -> bool {
+    let is_unfenced = run.changes.unfenced.iter().any(|left| left.host == *place);
+    run.rewrites_history() || has_changed_members(run) && (run.hosts.contains(place) || is_unfenced)
 }
 
 /// Whether the run has stopped the member on this host, or has yet to bring it into the cluster.
