@@ -1,11 +1,14 @@
 //! The state of a run in one line. It is derived from the journal, and stored next to each copy of the journal, so that
 //! one SSH round trip can read many runs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::marker::RunAttempt;
 use crate::base::id::RunId;
+use crate::cluster::description::Aspect;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 
@@ -148,6 +151,9 @@ pub struct Changes {
     /// The automatic repairs that no longer keep `converge --repair` from acting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rearmed: Vec<RunId>,
+    /// The parts of each host's description that it may have changed. Read it with [`RunSummary::may_have_changed`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rewritten: Option<BTreeMap<String, BTreeSet<Aspect>>>,
 }
 
 /// What a run is for, as its effects show.
@@ -261,6 +267,14 @@ impl RunSummary {
 
     pub fn rewrites_history(&self) -> bool {
         self.changes.effects.iter().any(Effect::rewrites_history)
+    }
+
+    /// A summary of an earlier release names only the hosts.
+    pub fn may_have_changed(&self, host: &str, aspect: Aspect) -> bool {
+        match &self.changes.rewritten {
+            Some(rewritten) => rewritten.get(host).is_some_and(|aspects| aspects.contains(&aspect)),
+            None => self.locks_hosts && self.hosts.iter().any(|own| own == host),
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Derives the summary of a run from its plan and its state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -8,12 +8,15 @@ use super::left_behind;
 use super::state::{CallState, State, TimeRange};
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
+use crate::cluster::description::Aspect;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
     Changes, Effect, Progress, REPAIR_RUNBOOK, RestoreRevert, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
-use crate::step::effects::{BackupEffect, DataEffect, DependentEffect, Replacement, ServiceEffect};
+use crate::step::effects::{
+    BackupEffect, DataEffect, DependentEffect, FileEffect, Replacement, ServiceEffect, SettingsEffect,
+};
 use crate::step::{Effects, Risk};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
@@ -118,7 +121,36 @@ fn collect_changes(plan: &Plan, state: &State) -> Changes {
 
     let repaired = find_repaired_host(plan).filter(|_| has_started_changes(plan, state));
     let rearmed = list_rearmed_runs(plan);
-    Changes { effects, restored, backup, unfenced, joined, settled, departed, repaired, rearmed }
+    let rewritten = Some(collect_rewritten(&started));
+    Changes { effects, restored, backup, unfenced, joined, settled, departed, repaired, rearmed, rewritten }
+}
+
+fn collect_rewritten(started: &[StepCall<'_>]) -> BTreeMap<String, BTreeSet<Aspect>> {
+    let mut rewritten: BTreeMap<String, BTreeSet<Aspect>> = BTreeMap::new();
+    for (_, call) in started {
+        let aspects = list_aspects(call.effects());
+        if let Some(host) = call.host.as_ref().filter(|_| !aspects.is_empty()) {
+            rewritten.entry(host.clone()).or_default().extend(aspects);
+        }
+    }
+    rewritten
+}
+
+/// The parts of a host's description that a call may change.
+fn list_aspects(effects: &Effects) -> Vec<Aspect> {
+    let mut aspects = match effects.settings {
+        None | Some(SettingsEffect::SetsLogLevel) => Vec::new(),
+        Some(SettingsEffect::Configures { .. } | SettingsEffect::Overrides(_) | SettingsEffect::Applies) => {
+            vec![Aspect::Settings]
+        }
+        // An upgrade renames the settings that the new version has renamed.
+        Some(SettingsEffect::InstallsVersion(_)) => vec![Aspect::Version, Aspect::Settings],
+        Some(SettingsEffect::WritesTlsFiles { .. } | SettingsEffect::RenewsCertificates) => vec![Aspect::Certificates],
+    };
+    if effects.displaces_files() || effects.rebuilds_cluster() || effects.files == Some(FileEffect::ChangesOwner) {
+        aspects.push(Aspect::Directories);
+    }
+    aspects
 }
 
 /// Whether a step may have changed the cluster or a host. Hooks and backups do not count.

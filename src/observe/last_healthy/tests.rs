@@ -54,6 +54,21 @@ fn an_edit_that_etcd_has_not_started_with_is_not_remembered() {
 }
 
 #[test]
+fn a_check_right_after_the_start_does_not_clear_a_change() {
+    let mut last = remember(&service("1", UNIT, &[]));
+    let mut changed = service("2", &format!("{UNIT}IPAddressDeny=any\n"), &[]);
+    changed.process.age = Some(3);
+    assert!(last.update(&[sound("a", &changed)], at(1)));
+
+    let found = last.find_differences(&[broken("a", &changed)], &KnownRuns::default(), at(2));
+    assert!(matches!(&found[..], [one] if one.name == "IPAddressDeny" && one.is_in_effect), "{found:#?}");
+
+    changed.process.age = Some(PROBATION_SECONDS);
+    assert!(last.update(&[sound("a", &changed)], at(3)));
+    assert_eq!(last.find_differences(&[broken("a", &changed)], &KnownRuns::default(), at(4)), []);
+}
+
+#[test]
 fn a_change_that_a_sound_host_has_too_is_no_suspect() {
     let last = remember(&service("1", UNIT, &[]));
     let changed = service("2", UNIT, &[("max-txn-ops", "512")]);
@@ -62,19 +77,61 @@ fn a_change_that_a_sound_host_has_too_is_no_suspect() {
 }
 
 #[test]
-fn after_a_run_the_healthy_hosts_are_the_reference() {
+fn a_change_on_one_serving_host_outranks_a_change_on_all() {
+    let last = remember(&service("1", UNIT, &[]));
+    let common = service("2", UNIT, &[("max-txn-ops", "512")]);
+    let odd = service("2", UNIT, &[("max-txn-ops", "512"), ("peer-cert-allowed-cn", "x")]);
+    let list_suspects = |a: &ServiceState| {
+        let hosts = [sound("a", a), sound("b", &common)].map(|host| InspectedHost { is_affected: true, ..host });
+        let found = last.find_differences(&hosts, &KnownRuns::default(), at(1)).into_iter();
+        found.filter(|one| one.is_suspect).map(|one| one.name).collect::<Vec<_>>()
+    };
+    assert_eq!(list_suspects(&odd), ["peer-cert-allowed-cn"]);
+    assert_eq!(list_suspects(&common), ["max-txn-ops"; 2]);
+}
+
+#[test]
+fn hosts_that_share_the_problem_are_no_reference() {
+    let plain = service("1", UNIT, &[]);
+    let odd = service("1", UNIT, &[("peer-cert-allowed-cn", "x")]);
+    let affected = |name, service| InspectedHost { is_affected: true, ..sound(name, service) };
+    let count = |hosts: &[InspectedHost<'_>]| {
+        LastHealthy::default().find_differences(hosts, &KnownRuns::default(), at(1)).len()
+    };
+
+    assert_eq!(count(&[affected("a", &plain), affected("b", &odd), affected("c", &odd)]), 0);
+    assert_eq!(count(&[broken("a", &odd), affected("b", &plain), affected("c", &plain)]), 1);
+}
+
+/// A finished run on host `a`, an hour after the description.
+fn run_with(changes: &serde_json::Value) -> KnownRuns {
     let summary = serde_json::json!({
         "schema": "", "run": "2027-01-15-0900-k3f9", "records": 1, "cluster": "", "endpoints": [], "runbook": "",
         "title": "", "began": at(1), "last": at(1), "operator": {"who": "", "machine": "", "pid": 1, "pid_started": 1},
         "locks_hosts": true, "hosts": ["a"], "needed_hosts": [], "progress": {"ended": RunOutcome::Done},
-        "changes": {"rewritten": {"a": [Aspect::Settings]}},
+        "changes": changes,
     });
     let summary: RunSummary = serde_json::from_value(summary).unwrap();
-    let runs = KnownRuns::from_local(&ClusterConfig::default(), [summary]);
-    let last = remember(&service("1", UNIT, &[]));
+    KnownRuns::from_local(&ClusterConfig::default(), [summary])
+}
 
+#[test]
+fn a_run_hides_only_the_parts_that_it_has_changed() {
+    let last = remember(&service("1", UNIT, &[]));
     let set = service("2", UNIT, &[("max-txn-ops", "512")]);
-    assert_eq!(last.find_differences(&[broken("a", &set)], &runs, at(2)), []);
+    let count = |changes| last.find_differences(&[broken("a", &set)], &run_with(&changes), at(2)).len();
+
+    assert_eq!(count(serde_json::json!({"rewritten": {}})), 1, "a failed start");
+    assert_eq!(count(serde_json::json!({"rewritten": {"a": [Aspect::Certificates], "b": [Aspect::Settings]}})), 1);
+    assert_eq!(count(serde_json::json!({"rewritten": {"a": [Aspect::Settings]}})), 0);
+    assert_eq!(count(serde_json::json!({})), 0, "a run of 0.7.0 may have changed anything");
+}
+
+#[test]
+fn after_a_run_the_healthy_hosts_are_the_reference() {
+    let runs = run_with(&serde_json::json!({"rewritten": {"a": [Aspect::Settings]}}));
+    let last = remember(&service("1", UNIT, &[]));
+    let set = service("2", UNIT, &[("max-txn-ops", "512")]);
 
     let edited = service("3", UNIT, &[("max-txn-ops", "1")]);
     let found = last.find_differences(&[broken("a", &edited), sound("b", &set)], &runs, at(2));
