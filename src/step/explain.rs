@@ -78,6 +78,13 @@ pub fn logs_recoverable_fault(service: &ServiceState) -> bool {
     find_known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
 }
 
+/// Whether only the log says why etcd cannot start on this host, and no measurement can confirm it.
+pub fn is_cause_only_logged(service: &ServiceState) -> bool {
+    let is_measured = find_repair_of_member(service).is_some() || find_cause_on_disk(service, false).is_some();
+    let logged = find_known_sign(service).map(|(sign, _)| sign);
+    !is_measured && logged.is_some_and(|sign| sign.reason == Reason::CannotStart && sign.fact.is_none())
+}
+
 /// Whether the fault that ended etcd is measured to be gone.
 pub fn is_logged_fault_repaired(service: &ServiceState) -> bool {
     find_known_sign(service).is_some_and(|(sign, line)| describe_repaired(sign, line, service).is_some())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::peer_links::peer_urls;
-use crate::base::hint::Hint;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::certificate::peers::{PeerFiles, Standing, find_odd_files};
 use crate::cluster::inventory::address::parse_url;
@@ -92,8 +92,25 @@ pub fn find_file_faults(observed: &Observed, hosts: &[InspectedHost<'_>]) -> Vec
         return Vec::new();
     }
 
-    let odd = find_odd_files(&all).into_iter();
-    odd.map(|odd| PeerFault { kind: PeerFaultKind::Files, hosts: odd.hosts, text: odd.text, hint: odd.hint }).collect()
+    let mut faults = Vec::new();
+    for odd in find_odd_files(&all) {
+        let hint = match choose_reload(observed, hosts, &odd.hosts).filter(|_| odd.needs_start) {
+            Some(reload) => odd.hint.then(reload),
+            None => odd.hint,
+        };
+        faults.push(PeerFault { kind: PeerFaultKind::Files, hosts: odd.hosts, text: odd.text, hint });
+    }
+    faults
+}
+
+/// The restart of the members that have started with a wrong file. A healthy member still has the earlier one.
+fn choose_reload(observed: &Observed, hosts: &[InspectedHost<'_>], odd: &[String]) -> Option<Command> {
+    let has_wrong_file = |(host, service): &&InspectedHost<'_>| {
+        let is_unhealthy = observed.on_host(host).is_some_and(|state| state.standing != MemberHealth::Healthy);
+        odd.iter().any(|own| own == host) && is_unhealthy && !service.is_down()
+    };
+    let names: Vec<&str> = hosts.iter().filter(has_wrong_file).map(|(host, _)| *host).collect();
+    (!names.is_empty()).then(|| etcdops("restart").args(names))
 }
 
 /// TLS files may be set long before a member uses them.

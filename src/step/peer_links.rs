@@ -140,7 +140,7 @@ impl<'a> LinkTests<'a> {
             }
             PeerReply::Etcd(_) | PeerReply::Connected => None,
             PeerReply::Failed(fault @ (LinkFault::Refused | LinkFault::Scheme | LinkFault::NotEtcd)) => {
-                Some(self.find_listener_mismatch(to, &link.url).unwrap_or_else(|| fault.clone()))
+                Some(self.find_listener_mismatch(to, link).unwrap_or_else(|| fault.clone()))
             }
             PeerReply::Failed(fault) => Some(fault.clone()),
         };
@@ -156,14 +156,24 @@ impl<'a> LinkTests<'a> {
             && links.any(|link| urls.contains(&link.url) && link.reply == PeerReply::Failed(LinkFault::ServerKey))
     }
 
-    /// The fault if the destination has no listener with the scheme and port of its peer URL.
-    fn find_listener_mismatch(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
+    /// The fault if the destination has no listener with the scheme, address and port of its peer URL.
+    fn find_listener_mismatch(&self, to: &MemberState, link: &PeerLinkState) -> Option<LinkFault> {
         // A container may publish its port under another number.
         let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
         let listens = service.setting(LISTEN_PEER_URLS)?;
-        let wanted = parse_url(url)?;
+        let wanted = parse_url(&link.url)?;
+
+        // A router may forward an address that the host does not have.
+        let dialed = link.address.or_else(|| wanted.host.parse().ok());
+        let dialed = dialed.filter(|address| service.list_own_addresses().is_some_and(|own| own.contains(address)));
+        let binds_other_address = |host: &str| {
+            let bound = host.parse::<IpAddr>().ok().filter(|bound| !bound.is_unspecified());
+            bound.zip(dialed).is_some_and(|(bound, dialed)| bound != dialed)
+        };
+
         let mut own = listens.split(',').filter_map(parse_url);
-        let serves = own.any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port));
+        let serves = own
+            .any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port) && !binds_other_address(&own.host));
         (!serves).then(|| LinkFault::ListensElsewhere(listens.to_owned()))
     }
 

@@ -1,6 +1,6 @@
-//! The repair of last resort: what has changed on a host is put back.
+//! The repair where no measurement has found the cause: what has changed on a host is put back.
 
-use super::explain::{Explanation, Reason, explain};
+use super::explain::{Explanation, Reason, explain, is_cause_only_logged};
 use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::description::{Difference, Reference, Topic};
@@ -48,7 +48,12 @@ impl PutBack {
             suspects.retain(|difference| difference.moves_data());
         }
 
-        let cause = explain(service, false);
+        // A change since the last healthy start is more exact than a log line. A new version rejects old settings too.
+        let is_guess = suspects.iter().any(|difference| matches!(difference.reference, Reference::Hosts(_)));
+        let was_upgraded = differences.iter().any(|difference| difference.host == host && is_upgrade(difference));
+        let outranks_log = !is_guess && !was_upgraded && is_cause_only_logged(service);
+
+        let cause = explain(service, false).filter(|_| !outranks_log);
         let explains_loss = hides_data && cause.as_ref().is_none_or(|cause| cause.reason == Reason::DataLost);
         let has_own_repair = service.start_error().is_some() || cause.is_some_and(|cause| is_known(&cause, service));
         if has_own_repair && !explains_loss {
@@ -59,7 +64,7 @@ impl PutBack {
             action: describe_action(&suspects, service),
             needs_start: service.is_down() || suspects.iter().any(|difference| difference.topic.is_read_at_start()),
             hides_data,
-            is_guess: suspects.iter().any(|difference| matches!(difference.reference, Reference::Hosts(_))),
+            is_guess,
         })
     }
 

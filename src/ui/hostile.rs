@@ -101,6 +101,7 @@ fn build_health() -> Health {
         quorum: Quorum::default(),
         writes: Writes::default(),
         run_symptoms: Vec::new(),
+        put_backs: Vec::new(),
         differences: Vec::new(),
         alert: None,
         report: std::iter::once(Problem {

@@ -54,6 +54,8 @@ pub struct OddFiles {
     pub label: String,
     /// The certificates that the label applies to.
     pub fingerprints: Vec<String>,
+    /// The repair only replaces a CA file, which etcd reads when it starts.
+    pub needs_start: bool,
 }
 
 /// How a host differs from those that accept each other.
@@ -195,7 +197,8 @@ fn explain_mismatch(mismatch: Mismatch, odd: &[&PeerFiles], usual: &[&PeerFiles]
     }
 
     let hint = advise_common_ca(mismatch, odd, model);
-    OddFiles { hosts, text, hint, label: "another CA".to_owned(), fingerprints }
+    let needs_start = mismatch == Mismatch::TrustedCas;
+    OddFiles { hosts, text, hint, label: "another CA".to_owned(), fingerprints, needs_start }
 }
 
 fn advise_common_ca(mismatch: Mismatch, odd: &[&PeerFiles], model: &PeerFiles) -> Hint {
@@ -263,6 +266,7 @@ fn find_lack(hosts: &[PeerFiles], usage: KeyUsage) -> Option<OddFiles> {
         label: format!("lacks {usage}"),
         fingerprints: files.into_iter().filter_map(fingerprint_leaf).collect(),
         hosts: lacking,
+        needs_start: false,
     })
 }
 

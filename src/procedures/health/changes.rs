@@ -1,5 +1,6 @@
 //! Adds to a report what has changed on the hosts that it has problems with.
 
+use super::link_repairs;
 use super::verdict::Health;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
@@ -11,6 +12,13 @@ use crate::host::service::ServiceState;
 use crate::observe::last_healthy::InspectedHost;
 use crate::step::peer_faults::{PeerFault, find_peer_faults};
 use crate::step::put_back::PutBack;
+
+/// One line of a hint, and the hosts on which it puts a change back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdvisedPutBack {
+    pub hosts: Vec<String>,
+    pub repair: Hint,
+}
 
 /// The inspected hosts that have a member, or may have one.
 pub fn classify_hosts<'a>(
@@ -78,8 +86,9 @@ pub fn apply(health: &mut Health, observed: &Observed, hosts: &[InspectedHost<'_
             code => may_follow_from_change(code) && result.hosts.iter().any(|own| own == host.name),
         };
         let own: Vec<_> = repairs.iter().filter(applies).collect();
-        advise_put_back(problem, &own);
+        health.put_backs.extend(advise_put_back(problem, &own));
     }
+    link_repairs::allow_restarts(health, observed);
 }
 
 fn is_explained_by(fault: &PeerFault, host: &str) -> bool {
@@ -102,14 +111,15 @@ fn may_follow_from_change(code: Code) -> bool {
     )
 }
 
-fn advise_put_back(problem: &mut Problem, repairs: &[&(&InspectedHost<'_>, PutBack)]) {
-    let Some((_, first)) = repairs.first() else { return };
+fn advise_put_back(problem: &mut Problem, repairs: &[&(&InspectedHost<'_>, PutBack)]) -> Vec<AdvisedPutBack> {
+    let Some((_, first)) = repairs.first() else { return Vec::new() };
 
-    let mut hint = Hint::default();
+    let mut advised = Vec::new();
     for (index, (_, repair)) in repairs.iter().enumerate() {
         if repairs[..index].iter().all(|(_, earlier)| earlier != repair) {
-            let alike: Vec<&str> = repairs.iter().filter(|(_, one)| one == repair).map(|(host, _)| host.name).collect();
-            hint = hint.line(repair.repair(&and_list(&alike)));
+            let alike = repairs.iter().filter(|(_, one)| one == repair);
+            let hosts: Vec<String> = alike.map(|(host, _)| host.name.to_owned()).collect();
+            advised.push(AdvisedPutBack { repair: repair.repair(&and_list(&hosts)), hosts });
         }
     }
 
@@ -126,8 +136,9 @@ fn advise_put_back(problem: &mut Problem, repairs: &[&(&InspectedHost<'_>, PutBa
         etcdops("restart").args(names)
     };
 
-    let put_back = hint.then(next);
+    let put_back = advised.iter().map(|one| &one.repair).collect::<Hint>().then(next);
     let own = std::mem::take(&mut problem.hint);
     let is_guess = repairs.iter().any(|(_, repair)| repair.is_guess);
     problem.hint = if is_guess && own.has_repair() { own.or(put_back) } else { put_back.or(own) };
+    advised
 }

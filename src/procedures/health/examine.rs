@@ -23,8 +23,8 @@ use self::member_list::MemberListTap;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{
-    acceptance, addresses, certificates, compaction, data_disks, data_files, leftovers, next_start, package_defaults,
-    peer_links, requirements,
+    acceptance, addresses, certificates, compaction, data_disks, data_files, leftovers, link_repairs, next_start,
+    package_defaults, peer_links, requirements,
 };
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -333,6 +333,7 @@ fn judge(
     clocks::apply(&mut health, observed, &hosts);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     risk::apply(&mut health, observed);
+    link_repairs::allow_restarts(&mut health, observed);
     (evidence, health)
 }
 

@@ -19,6 +19,7 @@ pub mod etcd2;
 pub mod events;
 pub mod examine;
 pub mod leftovers;
+mod link_repairs;
 pub mod log_levels;
 mod next_boot;
 pub mod next_start;

@@ -8,7 +8,7 @@ use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
 use crate::op::comparison::{host_or_endpoint, is_started_voter};
 
-fn healthy_voters(observed: &Observed) -> Vec<String> {
+pub(super) fn healthy_voters(observed: &Observed) -> Vec<String> {
     let members = observed.members.iter();
     members
         .filter(|state| is_started_voter(state) && (state.standing == MemberHealth::Healthy || state.is_up_for_peers()))

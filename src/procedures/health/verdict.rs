@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 pub use super::alert::Alert;
+use super::changes::AdvisedPutBack;
 use super::problems;
 use super::writes::{self, Writes, writes};
 use crate::base::hint::{Hint, etcdops};
@@ -85,6 +86,8 @@ pub struct Health {
     pub run_symptoms: Vec<String>,
     /// What has changed on the hosts that have a problem.
     pub differences: Vec<Difference>,
+    /// The repairs in the hints that put such a change back.
+    pub put_backs: Vec<AdvisedPutBack>,
 }
 
 impl Health {
