@@ -53,7 +53,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
 
     let mut survey = Survey::take(restorer, &[]).await?;
     let state = ClusterState::of(restorer, &survey);
-    let Advice { problem, repair, differences } = survey.advise(restorer);
+    let Advice { problem, repair, differences } = Box::pin(survey.advise(restorer)).await;
     let mut choices = list_choices(restorer, &mut survey, state, repair).await?;
     if ui.is_json() {
         recover_view::print_json(ui, cluster, &survey.health, &survey.found, &choices, problem.as_ref(), &differences);
@@ -139,7 +139,7 @@ async fn list_choices(
     let lock = survey.refuse_unfinished_run(restorer).await.err();
     let refusal = if lock.is_none() { full::check_offer(restorer, survey).await } else { None };
 
-    let mut choices = survey.planner(restorer).list_choices();
+    let mut choices = survey.planner(restorer).list_choices_after(repair.as_ref());
     if let Some(refusal) = refusal {
         let reason = describe_refusal("a full recovery", &refusal, &choices);
         // The methods that a full recovery begins with have the same guards.
@@ -293,8 +293,13 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
     } else {
         recover_view::describe_nothing_to_recover(cluster, health.verdict)
     });
-    if let Some(advice) = &choices.better {
-        ui.info(&text::wrap("", &advice.to_string(), ui.screen.stderr_width()));
+    // The step has the repair, so only its cause is left to name.
+    let advice = match first.filter(|_| step.is_some() && choices.repair.is_some()) {
+        Some(problem) => Some(problem.text.clone()),
+        None => choices.better.as_ref().map(Hint::to_string),
+    };
+    if let Some(advice) = advice {
+        ui.info(&text::wrap("", &advice, ui.screen.stderr_width()));
     }
 
     // Without credentials no login fails, so a lost password does not show in the verdict.
@@ -310,6 +315,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         Some(repair) if choices.better.is_some() && !repair.without.is_empty() => {
             ui.detail(&format!("To abandon the faulty hosts instead: {}", repair.command));
         }
+        Some(_) if step.is_some() && choices.repair.is_some() => {}
         Some(repair) => {
             ui.info(&text::wrap("", repair.detail.as_deref().unwrap_or_default(), ui.screen.stderr_width()));
             let is_step = |hint: &Hint| hint.first_step().is_some_and(|command| command.name() == "recover");

@@ -12,15 +12,18 @@ use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::BackupList;
 use crate::findings::problem::Problem;
 use crate::host::misplaced::{IDENTITY, Mismatch, SERVICE_MOVED};
+use crate::observe::Depth;
+use crate::observe::compare::HashPolicy;
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
 use crate::observe::slow_members::{Deadline, WaitResult};
 use crate::procedures::backup::off_site_choice::Gaps;
-use crate::procedures::health::examine::judge_survey;
+use crate::procedures::health::examine::{Examined, Request, examine, judge_survey};
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, FirstRepair, Goal, Planner};
+use crate::session::accepted::IntendedLosses;
 use crate::session::advice::{count_declared_voters, is_short};
 use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
@@ -147,21 +150,63 @@ impl Survey {
         Planner { cluster: &restorer.settings.cluster, findings, backups, goal, record: record.as_ref() }
     }
 
-    pub(super) fn advise(&self, restorer: &Restorer<'_>) -> Advice {
-        let Findings { evidence, services, .. } = &self.found;
-        let mut health = judge_survey(&restorer.settings.cluster, evidence, services, self.circumstances);
-        health.ignored.clone_from(&restorer.settings.ignored);
+    pub(super) async fn advise(&self, restorer: &Restorer<'_>) -> Advice {
+        let Restorer { context, settings, .. } = *restorer;
+        let cluster = &settings.cluster;
+
+        let examined = self.examine_serving_cluster(restorer).await;
+        let (evidence, mut health, inspected) = if let Some(Examined { evidence, health, hosts, .. }) = &examined {
+            (evidence, health.clone(), Inspected::from_responses(&cluster.name, &evidence.observed, hosts))
+        } else {
+            let Findings { evidence, services, .. } = &self.found;
+            let health = judge_survey(cluster, evidence, services, self.circumstances);
+            let services = services.iter().map(|(host, service)| (host.as_str(), service)).collect();
+            (evidence, health, Inspected { cluster: &cluster.name, observed: &evidence.observed, services })
+        };
+        health.ignored.clone_from(&settings.ignored);
         health.add_backup_hints(evidence, &self.store);
+        inspected.add_changes(context, &self.runs, &mut health);
 
-        let services = services.iter().map(|(host, service)| (host.as_str(), service)).collect();
-        let inspected = Inspected { cluster: &restorer.settings.cluster.name, observed: &evidence.observed, services };
-        inspected.add_changes(restorer.context, &self.runs, &mut health);
+        let planned = self.planner(restorer).choose_steps(&mut health.report);
+        let repair = FirstRepair::of_first_problem(&health).or(planned);
 
-        let repair = self.planner(restorer).choose_steps(&mut health.report);
-        let has_step = health.is_bad() || is_short(restorer.settings, &evidence.observed);
+        let has_step = health.is_bad() || repair.is_some() || is_short(settings, &evidence.observed);
         let first = health.alerting().next().filter(|problem| has_step || planner::needs_planner(problem, false));
         let problem = first.cloned();
         Advice { problem, repair, differences: health.differences }
+    }
+
+    /// The examination of `health`, which also tests every link and compares the members' data. `None`: the cluster has
+    /// no quorum, or the host of a member would time out again.
+    async fn examine_serving_cluster(&self, restorer: &Restorer<'_>) -> Option<Examined> {
+        let Restorer { context, settings, transport, .. } = *restorer;
+        let observed = &self.found.evidence.observed;
+        let hosts = settings.cluster.hosts.iter().map(|host| host.name.clone());
+        let silent: Vec<String> = hosts.filter(|host| !self.found.services.contains_key(host)).collect();
+        if !observed.quorum_verified || silent.iter().any(|host| observed.on_host(host).is_some()) {
+            return None;
+        }
+
+        let intended = IntendedLosses::new(settings);
+        let request = Request {
+            inventory: settings.knows_hosts,
+            dead: &silent,
+            hashing: HashPolicy::Routine,
+            metrics: true,
+            before: self.record.as_ref(),
+            runs: Some(&self.runs),
+            is_explained: &|current, before, lost| intended.covers(current, before, lost),
+            ..Request::new(settings.query_timeout(), Depth::Thorough)
+        };
+        let examined = examine(&settings.cluster, transport, request).await;
+
+        // The guards of the advised command need to know that the data differs.
+        if let Some(record) = &examined.record
+            && !self.runs.placement().has_replaced(&examined.evidence.observed)
+        {
+            remembered::save_if_changed(context, self.record.as_ref(), record);
+        }
+        Some(examined)
     }
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.

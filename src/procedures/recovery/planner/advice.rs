@@ -16,8 +16,14 @@ use crate::procedures::recovery::assess::Assessment;
 use crate::procedures::recovery::assess::text::list;
 
 impl Planner<'_> {
-    /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step.
-    pub(super) fn advise(self, impasse: Option<&Impasse>, stuck: Option<&Sequence>) -> Option<Hint> {
+    /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step. `repaired`: the
+    /// hosts that have a more exact repair than their logs and probes suggest.
+    pub(super) fn advise(
+        self,
+        impasse: Option<&Impasse>,
+        stuck: Option<&Sequence>,
+        repaired: &[String],
+    ) -> Option<Hint> {
         let assessment = self.assess();
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
@@ -30,9 +36,12 @@ impl Planner<'_> {
         lines.extend(self.list_low_quotas());
         let curable =
             situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
+        let curable = curable.filter(|fault| !repaired.contains(&fault.host));
         lines.extend(HostFault::merge(curable.filter(is_mounted)).iter().map(HostFault::to_hint));
         lines.extend(stuck.into_iter().flat_map(|sequence| self.describe_unused_hosts(&situation, sequence)));
-        lines.extend(self.advise_network_repair(impasse));
+        if repaired.is_empty() {
+            lines.extend(self.advise_network_repair(impasse));
+        }
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),

@@ -166,7 +166,7 @@ impl Choices {
     /// Recommends this repair instead of any option. `--yes` may still try a start, because a log keeps showing a fault
     /// after its repair.
     pub fn put_first(&mut self, repair: FirstRepair) {
-        if !self.better.as_ref().is_some_and(|advice| repair.is_named_in(&advice.to_string())) {
+        if !repair.is_named_in(self.better.as_ref()) {
             self.better = Some(repair.describe().line(self.better.take().unwrap_or_default()));
         }
 

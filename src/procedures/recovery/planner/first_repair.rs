@@ -8,6 +8,7 @@ use crate::base::humanize::and_list;
 use crate::base::sort::StableSort;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Outcome, Report};
+use crate::procedures::health::verdict::Health;
 use crate::step::explain::HOST;
 
 /// What the operator repairs on hosts, and the command that follows.
@@ -51,13 +52,37 @@ impl FirstRepair {
         Self { hosts: hosts.to_vec(), causes: vec![cause], hint: problem.hint.clone() }
     }
 
+    /// The step of the first problem, if it puts a change back, or repairs a link in a cluster that has quorum. The
+    /// data does not show either fault.
+    pub fn of_first_problem(health: &Health) -> Option<Self> {
+        let first = health.alerting().next()?;
+        let step: Vec<Hint> = first.hint.split_next_step().step.lines().collect();
+
+        let put_backs = health.put_backs.iter().filter(|put_back| step.contains(&put_back.repair));
+        let mut hosts: Vec<String> = put_backs.flat_map(|put_back| put_back.hosts.clone()).collect();
+        hosts.sort_unstable();
+        hosts.dedup();
+        if !hosts.is_empty() {
+            return Some(Self::of_problem(&hosts, first));
+        }
+
+        let is_link = matches!(first.code, Code::PeerLinkDown | Code::MemberIsolated | Code::PeerUrlWrong);
+        let result = health
+            .report
+            .results
+            .iter()
+            .find(|result| matches!(&result.outcome, Outcome::Failed(own) if own == first))?;
+        (is_link && !health.may_need_recovery()).then(|| Self::of_problem(&result.hosts, first))
+    }
+
     /// The causes on one line, followed by the step.
     pub fn describe(&self) -> Hint {
         let sentences: Vec<&str> = self.causes.iter().map(|cause| cause.sentence.as_str()).collect();
         Hint::text(sentences.join(" ")).line(self.hint.split_next_step().step)
     }
 
-    pub(super) fn is_named_in(&self, text: &str) -> bool {
+    pub(super) fn is_named_in(&self, advice: Option<&Hint>) -> bool {
+        let text = advice.map_or_default(Hint::to_string);
         self.causes.iter().all(|cause| text.contains(cause.clause.trim_end_matches('.')))
     }
 
@@ -155,12 +180,18 @@ fn find_reported_repair(situation: &Situation, report: &Report) -> Option<FirstR
         if !is_cause(problem) || !has_repair(problem) {
             return None;
         }
+        if running.len() >= situation.quorum() {
+            return Some(FirstRepair::of_problem(&result.hosts, problem));
+        }
+
         // The menu would ask for a repair again that only the log shows.
         let starts = |command: &Command| is_member_command(command) || opens_menu(command);
         let step = problem.hint.split_next_step().step;
         let hint = replace_commands(&step, starts, &etcdops("recover").arg("--start"));
-        let hint = if running.len() < situation.quorum() { hint } else { problem.hint.clone() };
-        Some(FirstRepair { hint, ..FirstRepair::of_problem(&result.hosts, problem) })
+        let down =
+            situation.names(|member| member.votes() && matches!(member.process, Process::Stopped | Process::Crashes));
+        let hosts = if result.hosts.is_empty() { &down } else { &result.hosts };
+        Some(FirstRepair { hint, ..FirstRepair::of_problem(hosts, problem) })
     })
 }
 

@@ -14,8 +14,8 @@ use crate::step::peer_links::{LinkTests, responsive_members, urls_to_test};
 use crate::transport::{Transport, query_host};
 
 /// Tests the connections between running members, and adds the results to `services`. Returns the source and
-/// destination of each blocked one. A fault of certificates or settings is not a cut, because it has a repair that needs
-/// no recovery.
+/// destination of each blocked one. A fault of certificates, settings or name records is not a cut, because it has a
+/// repair that needs no recovery.
 pub(super) async fn test(
     cluster: &ClusterConfig,
     observed: &Observed,
@@ -51,6 +51,7 @@ pub(super) async fn test(
         for to in &running {
             if let Outcome::Failed(link) = tested.check_link(from, to)
                 && matches!(link.fault, LinkFault::TimedOut | LinkFault::NoRoute | LinkFault::Refused)
+                && link.measured.is_none()
                 && runs(&link.to)
             {
                 cuts.insert((link.from, link.to));

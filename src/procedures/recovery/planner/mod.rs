@@ -105,6 +105,11 @@ impl<'a> Planner<'a> {
     /// Lists the options and the recommendation. The full recovery includes any `--dead` and `--without` flags that it
     /// requires.
     pub fn list_choices(self) -> Choices {
+        self.list_choices_after(None)
+    }
+
+    /// The same, without other advice for the hosts of the repair that comes first.
+    pub fn list_choices_after(self, first: Option<&FirstRepair>) -> Choices {
         let PlanningResult { mut options, mut full } = self.plan();
         let requested = full.clone().unwrap_or_default();
 
@@ -129,7 +134,12 @@ impl<'a> Planner<'a> {
             options::distinguish_from_full(&mut options, sequence);
         }
         let is_next_step = offer.as_ref().is_some_and(|offer| offer.sound);
-        let better = self.advise(full.as_ref().err(), (!is_next_step).then_some(&requested));
+        let advise =
+            |repaired: &[String]| self.advise(full.as_ref().err(), (!is_next_step).then_some(&requested), repaired);
+        let mut better = advise(&[]);
+        if let Some(first) = first.filter(|first| !first.is_named_in(better.as_ref())) {
+            better = advise(&first.hosts);
+        }
 
         // The start comes first, and refused options come last.
         options.stable_sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
