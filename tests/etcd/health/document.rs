@@ -125,6 +125,7 @@ async fn unknown_values_are_null() {
             "members",
             "problems",
             "ignored",
+            "differences",
             "newest_backup",
             "rehearsed",
             "jobs",

@@ -65,7 +65,7 @@ impl Trial {
         let is_over = AtomicBool::new(false);
         let recovered = std::thread::scope(|scope| {
             let writer = sound.as_ref().map(|hosts| scope.spawn(|| keep_writing(&lab, hosts, &is_over)));
-            let recovered = follow_advice(&lab, &gone, self.faults.iter().any(|fault| fault.may_be_hidden()));
+            let recovered = follow_advice(&lab, &gone, &self.faults);
             is_over.store(true, Ordering::Relaxed);
             required.extend(writer.into_iter().flat_map(|writer| writer.join().unwrap()));
             recovered
@@ -148,9 +148,12 @@ struct Followed {
     complaint: Option<String>,
 }
 
-/// Runs the commands and makes the repairs that `recover` recommends, until all members serve. `may_fail`: some fault
-/// shows only in an attempt.
-fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
+/// Runs the commands and makes the repairs that `recover` recommends, until all members serve. This operator cannot
+/// repair the faults of `Fault::OF_HOST`, and chooses the full recovery where their repair comes first.
+fn follow_advice(lab: &Lab, dead: &[String], faults: &[Fault]) -> Followed {
+    let may_fail = faults.iter().any(|fault| fault.may_be_hidden());
+    let has_lasting_fault = faults.iter().any(|fault| Fault::OF_HOST.contains(fault));
+
     let mut commands = Vec::new();
     let mut repaired = Vec::new();
     let mut since_repair = 0;
@@ -161,7 +164,10 @@ fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
         let document: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap_or_default();
         let repairs = read_repairs(document["better"].as_str().unwrap_or_default());
 
-        if let Some(command) = document["recommended_command"].as_str() {
+        let declines_repair = has_lasting_fault && repairs.is_empty() && document["better"].is_string();
+        let instead = document["full"]["command"].as_str().filter(|_| declines_repair);
+
+        if let Some(command) = document["recommended_command"].as_str().or(instead) {
             if since_repair == 2 {
                 break format!("the advice loops: {command}");
             }

@@ -8,17 +8,21 @@ use crate::support::hints::Advice;
 use crate::support::lab::Lab;
 use crate::support::wait_until;
 
-const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+pub(super) const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// A cluster with keys that `health` has seen while it was healthy.
 fn start_known_cluster(options: &[&str]) -> Lab {
     let lab = Lab::up(&[&["--members", "3"], options].concat());
-    put(&lab, 0..5);
-    wait_until("`health` has seen the healthy cluster", || lab.advice().is_none());
+    make_known(&lab);
     lab
 }
 
-fn wait_for_advice(lab: &Lab, text: &str) -> Advice {
+pub(super) fn make_known(lab: &Lab) {
+    put(lab, 0..5);
+    wait_until("`health` has seen the healthy cluster", || lab.advice().is_none());
+}
+
+pub(super) fn wait_for_advice(lab: &Lab, text: &str) -> Advice {
     let mut last = None;
     wait_until(text, || {
         last = lab.advice();
@@ -28,19 +32,19 @@ fn wait_for_advice(lab: &Lab, text: &str) -> Advice {
 }
 
 /// The output of `health` on one line. It must fit on the first screen.
-fn read_first_screen(lab: &Lab) -> String {
+pub(super) fn read_first_screen(lab: &Lab) -> String {
     let done = lab.etcdops(&["health", "--timeout", "30s"]);
     assert!(done.stdout.lines().count() <= 24, "{}", done.stdout);
     said(&done)
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+pub(super) fn assert_has(text: &str, parts: &[&str]) {
     assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} in: {text}");
 }
 
 #[track_caller]
-fn assert_whole(lab: &Lab) {
+pub(super) fn assert_whole(lab: &Lab) {
     wait_until("all members serve", || lab.etcdctl_at(&HOSTS, &["endpoint", "health"]).code == Some(0));
     assert_eq!(lab.keys_of_voters(&HOSTS), keys(0..5));
 }

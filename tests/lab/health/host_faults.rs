@@ -175,7 +175,11 @@ fn member_left_out_of_a_manual_restore_is_replaced_and_put_back_needs_its_versio
     let mut cluster = Runner::new(setup, RealHosts::new(setup));
     let all = || vec![1, 2, 3];
 
-    cluster.given(&[On(all(), Stop), On(vec![1, 2], Restore), On(vec![1, 2], Start), Write(20), FollowAdvice(0)]);
+    cluster.given(&[On(all(), Stop), On(vec![1, 2], Restore), On(vec![1, 2], Start), Write(20)]);
+    // The restore has lost writes that only etcd-3 still has, so the operator decides first.
+    cluster.expect(0, "recover --full", 3, "has no backup from after the loss");
+    cluster.testbed.run(0, &["health", "--accept-state"]);
+    cluster.given(&[FollowAdvice(0)]);
     cluster.assert_last_outcome(0, "Add etcd-3");
     cluster.assert_serves_all_but(3, &Writes::new());
 

@@ -10,4 +10,5 @@ mod lost_data;
 mod manual_repairs;
 mod mistakes;
 mod repair_first;
+mod site_changes;
 mod slow_ssh;
