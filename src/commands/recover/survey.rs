@@ -19,6 +19,7 @@ use crate::observe::record::LastKnown;
 use crate::observe::slow_members::{Deadline, WaitResult};
 use crate::procedures::backup::off_site_choice::Gaps;
 use crate::procedures::health::examine::{Examined, Request, examine, judge_survey};
+use crate::procedures::health::first_repair::find_first_repair;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -168,7 +169,7 @@ impl Survey {
         inspected.add_changes(context, &self.runs, &mut health);
 
         let planned = self.planner(restorer).choose_steps(&mut health.report);
-        let repair = FirstRepair::of_first_problem(&health).or(planned);
+        let repair = find_first_repair(&health).or(planned);
 
         let has_step = health.is_bad() || repair.is_some() || is_short(settings, &evidence.observed);
         let first = health.alerting().next().filter(|problem| has_step || planner::needs_planner(problem, false));

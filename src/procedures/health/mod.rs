@@ -18,6 +18,7 @@ pub mod duplicates;
 pub mod etcd2;
 pub mod events;
 pub mod examine;
+pub mod first_repair;
 pub mod leftovers;
 mod link_repairs;
 pub mod log_levels;

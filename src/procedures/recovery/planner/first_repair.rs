@@ -8,7 +8,6 @@ use crate::base::humanize::and_list;
 use crate::base::sort::StableSort;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Outcome, Report};
-use crate::procedures::health::verdict::Health;
 use crate::step::explain::HOST;
 
 /// What the operator repairs on hosts, and the command that follows.
@@ -47,32 +46,10 @@ impl FirstRepair {
         repair
     }
 
-    pub(super) fn of_problem(hosts: &[String], problem: &Problem) -> Self {
+    /// The hint of the problem, as a repair on these hosts.
+    pub fn of_problem(hosts: &[String], problem: &Problem) -> Self {
         let cause = Cause { clause: problem.text.clone(), sentence: problem.text.clone() };
         Self { hosts: hosts.to_vec(), causes: vec![cause], hint: problem.hint.clone() }
-    }
-
-    /// The step of the first problem, if it puts a change back, or repairs a link in a cluster that has quorum. The
-    /// data does not show either fault.
-    pub fn of_first_problem(health: &Health) -> Option<Self> {
-        let first = health.alerting().next()?;
-        let step: Vec<Hint> = first.hint.split_next_step().step.lines().collect();
-
-        let put_backs = health.put_backs.iter().filter(|put_back| step.contains(&put_back.repair));
-        let mut hosts: Vec<String> = put_backs.flat_map(|put_back| put_back.hosts.clone()).collect();
-        hosts.sort_unstable();
-        hosts.dedup();
-        if !hosts.is_empty() {
-            return Some(Self::of_problem(&hosts, first));
-        }
-
-        let is_link = matches!(first.code, Code::PeerLinkDown | Code::MemberIsolated | Code::PeerUrlWrong);
-        let result = health
-            .report
-            .results
-            .iter()
-            .find(|result| matches!(&result.outcome, Outcome::Failed(own) if own == first))?;
-        (is_link && !health.may_need_recovery()).then(|| Self::of_problem(&result.hosts, first))
     }
 
     /// The causes on one line, followed by the step.
