@@ -69,11 +69,13 @@ fn play(lab: &Lab, accident: &Accident) -> String {
     follow_advice(lab, accident)
 }
 
-/// Links that work in one direction are enough for an election, which changes the advice.
-fn play_after_election(lab: &Lab, accident: &Accident) -> String {
-    cause(lab, accident);
+/// The members restart one at a time, and keep serving over their connections to a sound leader.
+fn play_while_serving(lab: &Lab, accident: &Accident) -> String {
     let sound = HOSTS.into_iter().find(|host| !accident.hosts.contains(host)).unwrap();
-    wait_until("the cluster has quorum", || lab.etcdctl_at(&[sound], &["endpoint", "health"]).code == Some(0));
+    lab.etcdops(&["move-leader", sound, "--yes"]).expect_success();
+    for host in accident.hosts {
+        lab.exec(host, &format!("{}; systemctl restart etcd", accident.change));
+    }
     follow_advice(lab, accident)
 }
 
@@ -199,12 +201,12 @@ fn members_that_reject_their_peers_are_repaired_and_restarted() {
 fn two_members_that_listen_on_loopback_are_restarted_despite_their_links() {
     let script = "sed -i 's,^ETCD_LISTEN_PEER_URLS=.*,ETCD_LISTEN_PEER_URLS=https://127.0.0.1:2380,'";
     let menu =
-        play_after_election(&start_lab(), &edit_settings(&["etcd-1", "etcd-3"], script, "set listen-peer-urls to"));
+        play_while_serving(&start_lab(), &edit_settings(&["etcd-1", "etcd-3"], script, "set listen-peer-urls to"));
     assert!(!menu.contains("firewall"), "{menu}");
 }
 
 #[test]
 fn two_members_with_a_proxy_are_restarted_despite_their_links() {
     let script = "echo HTTPS_PROXY=http://127.0.0.1:3128 >>";
-    play_after_election(&start_lab(), &edit_settings(&["etcd-1", "etcd-2"], script, "remove HTTPS_PROXY from"));
+    play_while_serving(&start_lab(), &edit_settings(&["etcd-1", "etcd-2"], script, "remove HTTPS_PROXY from"));
 }
