@@ -8,6 +8,7 @@
 #![doc(hidden)]
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 
+pub mod backup_list;
 pub mod base;
 pub mod cli;
 pub mod cluster;

@@ -4,7 +4,8 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use super::{Cli, Rejected, dispatch_and_advise, parse, trial};
-use crate::session::{Context, Exit, Failure, signals};
+use crate::session::bastion::signals;
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::transport::host::login::Logins;
 use crate::ui::screen::Screen;

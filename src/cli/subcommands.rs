@@ -7,7 +7,8 @@ use clap::Subcommand;
 use super::{build_command, examples, help};
 use crate::commands;
 use crate::commands::backups::BackupsCommand;
-use crate::session::{Context, Exit, Failure, etcd2};
+use crate::session::connection::etcd2;
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {

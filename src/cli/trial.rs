@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use futures_util::future::LocalBoxFuture;
 
 use super::{Cli, dispatch, parse};
-use crate::session::next_step::Trial;
+use crate::session::advice::next_step::Trial;
 use crate::session::{Context, Exit};
 use crate::ui::Ui;
 

@@ -13,8 +13,8 @@ use crate::observe::compare::{HashPolicy, compare_members};
 use crate::observe::record::LastKnown;
 use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{non_empty_parameters, plan_and_run};
-use crate::session::act_options::ActOptions;
-use crate::session::slow_members::observe_thoroughly;
+use crate::session::connection::slow_members::observe_thoroughly;
+use crate::session::input::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::health_view::{render_alarms, render_not_checked};
 

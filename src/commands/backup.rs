@@ -2,25 +2,28 @@
 
 use serde_json::json;
 
+use crate::backup_list::StoredBackup;
 use crate::base::duration::Span;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
-use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::steps::backup_take::rank_survivors;
 use crate::procedures::jobs::Task;
 use crate::procedures::jobs::record::Job;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::ActOptions;
 use crate::session::backups;
-use crate::session::confirm::confirm_yes_no;
+use crate::session::bastion::timer::job::{self, JobArgs};
+use crate::session::bastion::{signals, timer};
 use crate::session::fleet::Fleet;
-use crate::session::remembered::save_observed;
+use crate::session::input::act_options::ActOptions;
+use crate::session::input::choose;
+use crate::session::input::confirm::confirm_yes_no;
+use crate::session::last_known::remembered::save_observed;
+use crate::session::runs::run_retention;
 use crate::session::settings::Settings;
-use crate::session::timer::job::{self, JobArgs};
-use crate::session::{Context, Exit, Failure, choose, run_retention, signals, timer};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::can_prompt;
 use crate::ui::text::count;
 

@@ -12,19 +12,20 @@ mod verify;
 
 use std::path::{Path, PathBuf};
 
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::TlsFiles;
 use crate::connect::RealTransport;
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
+use crate::session::backups::other_stores;
 use crate::session::backups::reader::BackupReader;
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::backups::{revision, select_backup};
-use crate::session::calls::{self, call_backup_store};
+use crate::session::connection::calls::{self, call_backup_store};
 use crate::session::fleet::Fleet;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, other_stores};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::backups_view;
 
 pub use get::GetArgs;

@@ -21,10 +21,10 @@ use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
 use crate::session::act::{non_empty_parameters, plan_and_run};
-use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
 use crate::session::fleet::Fleet;
-use crate::session::hosts::select_hosts;
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::input::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
+use crate::session::input::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
 

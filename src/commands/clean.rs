@@ -3,8 +3,8 @@
 use crate::base::hint::{Hint, etcdops};
 use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
-use crate::session::cleanup::{Cleanup, UniqueData, suggest_move};
-use crate::session::hosts::select_hosts;
+use crate::session::input::hosts::select_hosts;
+use crate::session::runs::cleanup::{Cleanup, UniqueData, suggest_move};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::clean_view;
 

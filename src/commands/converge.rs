@@ -11,11 +11,12 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::observe::{Depth, observe};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::ActOptions;
-use crate::session::act_options::old_data_to::OldDataOptions;
-use crate::session::install_options::InstallOptions;
+use crate::session::input::act_options::ActOptions;
+use crate::session::input::act_options::old_data_to::OldDataOptions;
+use crate::session::input::choose;
+use crate::session::input::install_options::InstallOptions;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose};
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::can_prompt;
 

@@ -11,7 +11,7 @@ use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{Discovery, TlsFiles};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::ActOptions;
+use crate::session::input::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -26,7 +26,7 @@ pub struct CreateClusterArgs {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, requires = "tls")]
     pub ca_key: Option<String>,
     /// Set the lifetime of the certificates
-    #[arg(long, value_name = "DURATION", default_value = crate::session::cert_args::DEFAULT_VALIDITY, requires = "tls")]
+    #[arg(long, value_name = "DURATION", default_value = crate::session::input::cert_args::DEFAULT_VALIDITY, requires = "tls")]
     pub valid_for: Span,
     /// The earlier spelling of --discovery-srv
     #[arg(long, hide = true, value_name = "DOMAIN")]

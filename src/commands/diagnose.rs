@@ -12,7 +12,7 @@ use crate::procedures::diagnosis::archive;
 use crate::procedures::diagnosis::collect::{Request, collect};
 use crate::procedures::diagnosis::report::Report;
 use crate::procedures::diagnosis::samples::{MemberSamples, Samples};
-use crate::session::remembered::read_last_known_state;
+use crate::session::last_known::remembered::read_last_known_state;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::screen::Screen;

@@ -1,8 +1,9 @@
 //! `etcdops history`: saves a snapshot, and lists the deletions and overwrites in its key history with the commands that undo them.
 
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::printable::escape_key;
+use crate::etcd_files::BackupMethod;
 use crate::etcd_files::keys::{DatabasePart, Selection};
-use crate::etcd_files::{BackupList, BackupMethod, StoredBackup};
 use crate::procedures::keys::history::{HistoryQuery, Listing, search};
 use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::backups::history_snapshot;

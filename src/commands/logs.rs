@@ -17,8 +17,10 @@ use crate::host::service;
 use crate::observe::{self, Depth};
 use crate::op::host::LogState;
 use crate::op::{self, CallError};
-use crate::session::hosts::select_hosts;
-use crate::session::{Context, Exit, Failure, misplaced, signals};
+use crate::session::bastion::signals;
+use crate::session::connection::misplaced;
+use crate::session::input::hosts::select_hosts;
+use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, query_host};
 
 /// The most lines that the first query reads from a host.

@@ -2,8 +2,8 @@
 
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::session::remembered::save_observed;
-use crate::session::slow_members::observe_thoroughly;
+use crate::session::connection::slow_members::observe_thoroughly;
+use crate::session::last_known::remembered::save_observed;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, health_view};
 

@@ -14,11 +14,13 @@ use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{CallError, Fault, Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::old_data_to::OldDataOptions;
-use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::new_host::NewHost;
+use crate::session::input::act_options::old_data_to::OldDataOptions;
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::input::choose;
+use crate::session::inventory_change::new_host;
+use crate::session::inventory_change::new_host::NewHost;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose, new_host, runs};
+use crate::session::{Context, Exit, Failure, runs};
 use crate::ui::prompt::Prompt;
 
 const HOST_QUESTION: &str = "Host for the new member";

@@ -11,8 +11,9 @@ use self::defrag_job::DefragJobArgs;
 use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::session::act::{non_empty_parameters, plan_and_run};
-use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::{Context, Exit, Failure, choose};
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::input::choose;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
 
 /// One of these commands, as it was typed.

@@ -28,9 +28,9 @@ use crate::connect::RealTransport;
 use crate::playground::drill;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::runs::takeover::FailedRecoveries;
 use crate::session::settings::Settings;
-use crate::session::takeover::FailedRecoveries;
 use crate::session::{Context, Exit, Failure, runs};
 use crate::ui::{Format, can_prompt};
 

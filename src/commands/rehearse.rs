@@ -12,19 +12,20 @@ use serde_json::json;
 
 use self::choice::Rehearsed;
 use self::place::Workspace;
+use crate::backup_list::BackupList;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::base::machine;
 use crate::base::size::format_bytes;
-use crate::etcd_files::BackupList;
 use crate::procedures::jobs::Task;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
-use crate::session::act_options::ActOptions;
 use crate::session::backups::reader::resolve_file_path;
+use crate::session::bastion::timer::job::{self, JobArgs};
+use crate::session::bastion::{dirs, signals, timer};
+use crate::session::input::act_options::ActOptions;
 use crate::session::settings::Settings;
-use crate::session::timer::job::{self, JobArgs};
-use crate::session::{Context, Exit, Failure, dirs, signals, timer};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]

@@ -3,26 +3,27 @@
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
+use crate::backup_list::StoredBackup;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::{RunId, RunIdError, resolve};
 use crate::base::printable::escape_key;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin_run;
-use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
+use crate::session::act::closing::InventoryUpdate;
+use crate::session::act::restored_keys::find_restore_action;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
-use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::backups::reader::{report_backup_file, require_v3_data, resolve_file_path, unusable_file_error};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
-use crate::session::closing::InventoryUpdate;
+use crate::session::input::act_options::{ActOptions, Parameters};
 use crate::session::inventory_change::UpdateMode;
-use crate::session::restored_keys::find_restore_action;
-use crate::session::{Context, Exit, Failure, run_retention};
+use crate::session::runs::run_retention;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::line_buffer::LineBuffer;
 use crate::ui::text;
 

@@ -4,7 +4,7 @@ mod choice;
 
 use crate::session::act::ConfirmMode;
 use crate::session::inventory_change::UpdateMode;
-use crate::session::resume::{ResumeOptions, resume, show_plan};
+use crate::session::runs::resume::{ResumeOptions, resume, show_plan};
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]

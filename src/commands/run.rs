@@ -11,13 +11,15 @@ use crate::engine::plan::types::{FORMAT, Plan};
 use crate::engine::run::begin::begin_saved_plan;
 use crate::engine::run::other_run::EarlierRun;
 use crate::engine::run::state::State;
+use crate::session::act::closing::InventoryUpdate;
+use crate::session::act::local_commands::{load_local_commands, warn_of_changes};
 use crate::session::act::{self, plan_and_run};
-use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::closing::InventoryUpdate;
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::input::choose;
+use crate::session::input::parameters::ask_for_missing;
 use crate::session::inventory_change::UpdateMode;
-use crate::session::local_commands::{load_local_commands, warn_of_changes};
-use crate::session::parameters::ask_for_missing;
-use crate::session::{Context, Exit, Failure, choose, run_retention};
+use crate::session::runs::run_retention;
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunArgs {

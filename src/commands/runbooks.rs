@@ -18,9 +18,10 @@ use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
-use crate::session::catalogue::{open_catalogue, open_catalogue_for_browsing};
+use crate::session::act::catalogue::{open_catalogue, open_catalogue_for_browsing};
+use crate::session::bastion::dirs;
 use crate::session::settings::{find_hooks, find_team_directory};
-use crate::session::{Context, Exit, Failure, dirs};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
 

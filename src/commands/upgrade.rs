@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::session::act::{non_empty_parameters, plan_and_run};
-use crate::session::act_options::ActOptions;
-use crate::session::install_options::InstallOptions;
+use crate::session::input::act_options::ActOptions;
+use crate::session::input::install_options::InstallOptions;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]

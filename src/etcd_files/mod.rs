@@ -1,7 +1,6 @@
 //! Readers for etcd's snapshots, databases and logs, and the manifest next to each backup. The files are untrusted and never written to.
 
 pub mod archive;
-pub(crate) mod backup_list;
 pub mod bolt;
 pub mod client_data;
 pub mod content;
@@ -19,14 +18,10 @@ pub mod key_value;
 pub mod keys;
 pub mod kubernetes;
 pub mod leased;
-pub mod lineage;
 mod live_keys;
 pub mod manifest;
-mod newest;
-pub mod off_site;
 pub mod origin;
 pub mod packing;
-mod passed_over;
 mod proto;
 pub mod raise_in_place;
 pub mod ranges;
@@ -42,12 +37,10 @@ pub mod v2_export;
 pub mod voters;
 pub mod wal;
 
-pub use backup_list::{BackupList, StoredBackup};
 pub use client_data::ClientData;
 pub use damage::Damage;
 pub use digests::WantedDigests;
 pub use file::{Inspected, READER_VERSION, compute_blake3, inspect, inspect_any, inspect_archive};
-pub use lineage::Lineage;
 pub use manifest::{
     BackupContent, BackupMethod, BackupSource, BootVerification, DigestAlgorithm, Encrypted, Extracted, ForcedIds,
     Form, Manifest, Verified,

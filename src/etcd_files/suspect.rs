@@ -110,21 +110,20 @@ pub(crate) mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::etcd_files::StoredBackup;
-    use crate::etcd_files::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample_manifest;
 
-    pub(crate) fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
-        let mut backup = sample(name, Timestamp::from_second(second).unwrap());
-        backup.manifest.content.alarms = vec!["CORRUPT".to_owned()];
-        backup.manifest.source.agreement = agreement;
-        backup
+    pub(crate) fn manifest_during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> Manifest {
+        let mut manifest = sample_manifest(name, Timestamp::from_second(second).unwrap());
+        manifest.content.alarms = vec!["CORRUPT".to_owned()];
+        manifest.source.agreement = agreement;
+        manifest
     }
 
     #[test]
     fn only_a_backup_from_the_majority_is_trusted_during_an_alarm() {
-        assert_eq!(during_alarm("b", 1, Some(Agreement::Majority)).manifest.describe_shortcomings(), None);
+        assert_eq!(manifest_during_alarm("b", 1, Some(Agreement::Majority)).describe_shortcomings(), None);
         for agreement in [None, Some(Agreement::Minority), Some(Agreement::Unknown)] {
-            let warning = during_alarm("b", 1, agreement).manifest.describe_shortcomings().unwrap();
+            let warning = manifest_during_alarm("b", 1, agreement).describe_shortcomings().unwrap();
             assert!(warning.starts_with("backup b is possibly corrupt"), "{warning}");
         }
     }

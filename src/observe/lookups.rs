@@ -3,8 +3,8 @@
 //! A failed lookup is not an error. Without its sample the comparison gives no proof, so the data is kept.
 
 use super::READ_DATA_DIR_TIMEOUT;
+use crate::backup_list::StoredBackup;
 use crate::base::join::join_all;
-use crate::etcd_files::StoredBackup;
 use crate::etcd_files::key_sample::KeySample;
 use crate::op::{BackupStoreOp, Call, CallTarget, DataDirState, NoProgress, extract_response};
 use crate::transport::{Transport, query_host};

@@ -8,12 +8,13 @@ use super::DataDirState;
 use super::host::old_data_dirs::LeavingData;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use super::v2::V2Member;
+use crate::backup_list::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
-use crate::etcd_files::{Agreement, BackupList, BackupSource, Form, StoredBackup};
+use crate::etcd_files::{Agreement, BackupSource, Form};
 
 /// An operation on the backup store of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]

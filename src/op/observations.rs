@@ -15,11 +15,11 @@ use super::{
     BackupStoreOp, CallError, Fault, HostQuery, HttpRequest, HttpResponse, InspectService, Observation, Query,
     Response, Stat, StoreStates, THIS_MACHINE,
 };
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::{ServiceState, UnitStatus};
 
 /// A borrowed response or error.

@@ -1,27 +1,34 @@
 //! The flow shared by all commands that make changes: query, plan, show, confirm and run. Each command supplies only a
 //! runbook name and parameters.
 
+pub(crate) mod catalogue;
+pub mod closing;
+pub(super) mod hooks;
+pub(crate) mod local_commands;
+pub(crate) mod manual;
+pub mod restored_keys;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
-use super::act_options::{ActOptions, Parameters};
-use super::catalogue::{is_urgent, load_included, open_catalogue_for_plan};
-use super::catch_up::DataComparison;
-use super::closing::InventoryUpdate;
-use super::confirm::no_terminal_error;
-use super::hooks::check_hook_keys;
+use super::advice::refusal::{check_dead_and_accept_flags, failure_from_refusals};
+use super::bastion::local_disk;
+use super::input::act_options::{ActOptions, Parameters};
+use super::input::confirm::no_terminal_error;
+use super::input::secrets;
+use super::input::secrets::PlanOrigin;
 use super::inventory_change::UpdateMode;
-use super::manual::{inspect_overridden_services, list_manual_commands};
-use super::refusal::{check_dead_and_accept_flags, failure_from_refusals};
-use super::remembered::read_last_known_state;
+use super::last_known::catch_up;
+use super::last_known::catch_up::DataComparison;
+use super::last_known::remembered::read_last_known_state;
 use super::runs::LockPolicy;
-use super::secrets::PlanOrigin;
+use super::runs::takeover::Takeover;
+use super::runs::{resume, run_retention};
 use super::settings::Settings;
-use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, local_commands, local_disk, resume, run_retention, runs, secrets};
+use super::{Context, Exit, Failure, runs};
 use crate::base::files::write_private;
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
@@ -52,6 +59,10 @@ use crate::transport::Transport;
 use crate::ui::live;
 use crate::ui::plan_view::{self, QuestionText, View};
 use crate::ui::prompt::Prompt;
+use catalogue::{is_urgent, load_included, open_catalogue_for_plan};
+use closing::InventoryUpdate;
+use hooks::check_hook_keys;
+use manual::{inspect_overridden_services, list_manual_commands};
 
 /// The largest width of a short plan, however wide the terminal is.
 const MAX_PLAN_WIDTH: usize = 120;
@@ -238,7 +249,7 @@ pub(crate) async fn make_plan(
 
     check_dead_and_accept_flags(options, &settings.cluster)?;
     if defaults_to_newest_backup(&document, parameters) {
-        super::other_stores::refuse_if_newer_backup_exists(context, settings).await?;
+        super::backups::other_stores::refuse_if_newer_backup_exists(context, settings).await?;
         // `recover` has already looked at the buckets, and has fetched a newer copy.
         if options.is_named {
             super::backups::off_site::refuse_if_bucket_may_be_newer(context, settings, transport).await?;
@@ -479,8 +490,8 @@ pub(crate) async fn confirm_and_execute(
         .open(&plan.run, known_len, replacement)
         .map_err(|error| local_disk::explain_unopened_journal(&error, &plan.cluster))?;
 
-    let interrupt = super::signals::listen(&context.ui);
-    super::pins::add(context, plan).await;
+    let interrupt = super::bastion::signals::listen(&context.ui);
+    super::backups::pins::add(context, plan).await;
     let run_context = RunContext {
         transport,
         journal: Box::new(journal),

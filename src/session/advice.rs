@@ -1,16 +1,20 @@
 //! Has the recovery planner choose the next step of `health`.
 
+pub(crate) mod failed_starts;
+pub mod next_step;
+pub mod refusal;
+
 use std::time::Duration;
 
 use super::Context;
-use super::remembered::read_last_record;
+use super::last_known::remembered::read_last_record;
+use super::runs::takeover::FailedRecoveries;
 use super::settings::Settings;
-use super::takeover::FailedRecoveries;
+use crate::backup_list::BackupList;
 use crate::base::timeouts;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::BackupList;
 use crate::findings::problem::Code;
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;

@@ -3,14 +3,17 @@
 pub(crate) mod history_snapshot;
 pub(crate) mod import;
 pub(crate) mod off_site;
+pub(crate) mod other_stores;
+pub(crate) mod pins;
+pub(super) mod private_key;
 pub(crate) mod reader;
 pub(crate) mod revision;
 pub(crate) mod selection;
 
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::suggest::closest_match;
 use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::procedures::backup::store::list;
 use crate::session::{Exit, Failure};
 use crate::ui::Ui;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::dirs;
-use super::next_step::TryCommand;
+use super::advice::next_step::TryCommand;
+use super::bastion::dirs;
 use super::settings::{GlobalOptions, LoadedInventory};
 use crate::base::clock;
 use crate::engine::run::store::Store;

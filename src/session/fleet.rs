@@ -173,7 +173,9 @@ where
     let (sender, receiver) = oneshot::channel();
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
     // Each cluster has its own gate, so that one with etcd 2 does not stop the others.
-    let run = move || runtime.block_on(super::etcd2::run_behind_gate(&context, async |context| command(context).await));
+    let run = move || {
+        runtime.block_on(super::connection::etcd2::run_behind_gate(&context, async |context| command(context).await))
+    };
     thread
         .spawn(move || drop(sender.send(run())))
         .map_err(|error| Failure::refused("failed to start a thread").cause(error.to_string()))?;

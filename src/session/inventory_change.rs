@@ -1,5 +1,6 @@
 //! Updates the inventory after a membership change, if the operator requests or confirms it.
 
+pub(crate) mod new_host;
 pub(crate) mod tls;
 
 use std::path::Path;

@@ -7,9 +7,15 @@
 //! | The latest journal of one run | [`fetch_latest_record`] |
 //! | The runs that lock the cluster | [`find_marked_runs`] |
 
+pub(crate) mod abandon;
+pub(crate) mod adopt;
 mod advice;
+pub(crate) mod cleanup;
 mod publish;
 mod refresh;
+pub(crate) mod resume;
+pub(crate) mod run_retention;
+pub(crate) mod takeover;
 mod unfinished;
 
 use std::time::Duration;

@@ -3,8 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
+use super::connection::statefulset;
 use super::failure::NoCluster;
-use super::{Context, Failure, statefulset};
+use super::{Context, Failure};
 use crate::base::duration::Span;
 use crate::base::yaml::Diagnostic;
 use crate::cluster::host::ClusterConfig;
@@ -357,7 +358,7 @@ impl Context {
             self.ui.warn(&warning);
         }
         self.show_notes_and_warnings(&settings);
-        super::other_stores::warn_of_hidden_inventory(self, &settings);
+        super::backups::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
     }
 
@@ -422,7 +423,7 @@ impl Context {
         }
 
         Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
-        super::local_pki::enable_planned_tls(&mut settings.cluster, cluster);
+        super::bastion::local_pki::enable_planned_tls(&mut settings.cluster, cluster);
         settings.cluster = apply_local_access(cluster, &settings.cluster);
         Ok(settings)
     }

@@ -5,12 +5,13 @@
 
 use super::NotDone;
 use super::sides::Side;
+use crate::backup_list::BackupList;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed};
-use crate::etcd_files::{Agreement, BackupList};
+use crate::etcd_files::Agreement;
 use crate::op::comparison::{CORRUPT, Comparison, host_or_endpoint, is_started_voter};
 use crate::op::{Observations, Query};
 

@@ -26,6 +26,7 @@ pub mod supplied;
 
 use serde_json::Value;
 
+use crate::backup_list::Upcoming;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
@@ -33,7 +34,6 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed};
-use crate::etcd_files::backup_list::Upcoming;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, CallTarget, Observations, Reply};
 

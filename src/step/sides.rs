@@ -2,10 +2,11 @@
 
 use jiff::SignedDuration;
 
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
-use crate::etcd_files::{Agreement, BackupList, Manifest, StoredBackup};
+use crate::etcd_files::{Agreement, Manifest};
 use crate::op::comparison::{Comparison, host_or_endpoint};
 
 /// An offline backup is dated by the clock of its host.
@@ -85,7 +86,7 @@ impl Side {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd_files::manifest::tests::sample;
+    use crate::backup_list::samples::sample;
 
     #[test]
     fn a_backup_of_a_disputed_side_may_seem_ten_minutes_older_than_the_loss() {

@@ -8,12 +8,13 @@ use serde_json::{Value, json};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
+use crate::backup_list::off_site::OffSiteCopies;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::clock::rfc3339;
 use crate::base::humanize::{format_count, format_thousands};
 use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::off_site::OffSiteCopies;
 use crate::etcd_files::v2_export::V2Summary;
-use crate::etcd_files::{BackupList, BackupMethod, BootVerification, Form, Manifest, StoredBackup};
+use crate::etcd_files::{BackupMethod, BootVerification, Form, Manifest};
 use crate::procedures::backup::retention::BackupDecision;
 
 /// Names the form of `backups list -o json`.

@@ -7,7 +7,7 @@ use super::sources::{self, Source};
 /// The only modules that may turn text into a hint, with the function that each of them calls.
 const PARSERS: [(&str, &str); 3] = [
     ("engine/run/driver/halt", "Hint::from_runbook"),
-    ("procedures/recovery/checks/disk", "Hint::from_runbook"),
+    ("step/checks/disk", "Hint::from_runbook"),
     ("engine/event/stored_hint", "Hint::from_old_journal"),
 ];
 

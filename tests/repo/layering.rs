@@ -6,11 +6,12 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 41] = [
+const LAYERS: [&str; 42] = [
     "base",
     "cluster",
     "findings",
     "etcd_files",
+    "backup_list",
     "host/systemd",
     "host/settings",
     "host/service",

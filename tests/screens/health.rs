@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcdops::backup_list::BackupList;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::etcd_files::BackupList;
 use etcdops::observe::known_runs::KnownRuns;
 use etcdops::observe::{Depth, Evidence};
 use etcdops::procedures::health::events::Events;

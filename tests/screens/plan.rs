@@ -11,7 +11,7 @@ use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::reference::list_examples;
 use etcdops::engine::runbook::types::Runbook;
-use etcdops::session::refusal::failure_from_refusals;
+use etcdops::session::advice::refusal::failure_from_refusals;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{self, QuestionText, View, short};
 use etcdops::ui::prompt::render_prompt_line;

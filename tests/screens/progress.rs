@@ -19,7 +19,7 @@ use etcdops::engine::run::state::State;
 use etcdops::engine::run::store::StoredRun;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::observe::{Depth, observe};
-use etcdops::session::closing::failure_from_ending;
+use etcdops::session::act::closing::failure_from_ending;
 use etcdops::session::runs::advise_after_run;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::prompt::Prompt;

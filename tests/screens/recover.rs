@@ -1,8 +1,8 @@
 //! The first screen of `recover`, from the simulated world.
 
+use etcdops::backup_list::BackupList;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::etcd_files::BackupList;
 use etcdops::procedures::health::summary::predicate;
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
 use etcdops::procedures::recovery::planner::{self, BackupFound, Goal, Planner};

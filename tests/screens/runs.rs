@@ -9,7 +9,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::confirmation::{self, QuestionKind};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::session::closing::observe_after_run;
+use etcdops::session::act::closing::observe_after_run;
 use etcdops::transport::Transport;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::paint::Paint;

@@ -10,7 +10,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::op::InspectService;
 use etcdops::procedures::settings::effective::{self, Inspected};
-use etcdops::session::refusal::failure_from_refusals;
+use etcdops::session::advice::refusal::failure_from_refusals;
 use etcdops::transport::query_host;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{QuestionText, View, short};

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use etcdops::etcd_files::StoredBackup;
+use etcdops::backup_list::StoredBackup;
 use etcdops::op::host::{CertificateState, CertificatesState, OldDataDir};
 use etcdops::procedures::certs::listing::Overview;
 use etcdops::procedures::maintenance::old_data_dirs::CleanupDecision;

@@ -5,13 +5,14 @@ use super::disk::HostError;
 use super::machine::refused;
 use super::state::{FileEntry, State};
 use super::traffic::KeyHistory;
+use etcdops::backup_list::off_site::DestinationRecord;
+use etcdops::backup_list::{BackupList, StoredBackup};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::off_site::DestinationRecord;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupList, BackupMethod, BackupSource, BootVerification, ClientData, Extracted, ForcedIds, Form,
-    Manifest, StoredBackup, Verified, manifest,
+    BackupContent, BackupMethod, BackupSource, BootVerification, ClientData, Extracted, ForcedIds, Form, Manifest,
+    Verified, manifest,
 };
 use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};

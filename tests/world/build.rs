@@ -11,11 +11,11 @@ use super::service::ENV_FILE;
 use super::shared::Shared;
 use super::state::{FileEntry, ScheduledEvent, SimHost, State, Timing, Unit};
 use super::{World, container, pod};
+use etcdops::backup_list::off_site::OffSiteRecord;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Clients, ClusterConfig, FreezeCommands, Host, Service, ServiceKind};
 use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::off_site::OffSiteRecord;
 
 /// The data directory of every member.
 pub(super) const DATA_DIR: &str = "/var/lib/etcd/default";

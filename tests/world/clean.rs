@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use etcdops::etcd_files::{Agreement, BackupSource, Form, StoredBackup};
+use etcdops::backup_list::StoredBackup;
+use etcdops::etcd_files::{Agreement, BackupSource, Form};
 use etcdops::op::backup_store::Fetch;
 use etcdops::op::host::old_data_dirs::LeavingData;
 use etcdops::op::host::{OldDataDir, OldDataDirList};

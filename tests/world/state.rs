@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use etcdops::backup_list::StoredBackup;
+use etcdops::backup_list::off_site::OffSiteRecord;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::StoredBackup;
-use etcdops::etcd_files::off_site::OffSiteRecord;
 use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateState, DetachedState, Marker};
 

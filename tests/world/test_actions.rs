@@ -322,7 +322,7 @@ impl World {
     }
 
     /// Edits the backup store directly. The oldest backup is first.
-    pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::etcd_files::StoredBackup>)) {
+    pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::backup_list::StoredBackup>)) {
         change(&mut self.state().backups);
     }
 

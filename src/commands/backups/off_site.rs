@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 
 use super::BackupCommands;
+use crate::backup_list::off_site::{Deletions, OffSiteCopies};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{abbreviate, format_count};
-use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::procedures::backup::off_site_choice::add_copies;
 use crate::procedures::backup::off_site_retention::due;
 use crate::procedures::backup::store::BackupStore;
-use crate::session::calls::call_backup_store_with_progress;
-use crate::session::confirm::confirm_yes_no;
-use crate::session::{Exit, Failure, other_stores};
+use crate::session::backups::other_stores;
+use crate::session::connection::calls::call_backup_store_with_progress;
+use crate::session::input::confirm::confirm_yes_no;
+use crate::session::{Exit, Failure};
 use crate::ui::transfer_progress::TransferProgress;
 use crate::ui::{backups_view, text};
 

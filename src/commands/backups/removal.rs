@@ -3,17 +3,18 @@
 use jiff::Timestamp;
 
 use super::BackupCommands;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{MAX_LISTED, abbreviate};
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::engine::run::confirmation::{Question, QuestionKind};
-use crate::etcd_files::{BackupList, Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::retention;
 use crate::session::backups::unknown_backup_error;
-use crate::session::confirm::{confirm, confirm_yes_no};
+use crate::session::input::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
 use crate::ui::{backups_view, text};
 
@@ -136,8 +137,8 @@ fn is_newest(backup_list: &BackupList, backup: &StoredBackup, now: Timestamp) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup_list::samples::sample;
     use crate::cluster::member::Id;
-    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn each_clusters_newest_verified_backup_needs_its_own_confirmation() {

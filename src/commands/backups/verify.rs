@@ -4,14 +4,15 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::backup_list::StoredBackup;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
 use crate::session::backups::import::suggest_import_fix;
 use crate::session::backups::reader::{BackupReader, resolve_file_path, unusable_file_error};
 use crate::session::backups::{no_backups_error, read_backup_list};
-use crate::session::{Context, Exit, Failure, signals};
+use crate::session::bastion::signals;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::{backups_view, text};
 
 /// The name of a backup, and the result of verifying it.

@@ -10,8 +10,8 @@ use crate::cluster::certificate::{Certificate, Issued, draft_client_certificate}
 use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
-use crate::session::cert_args::{read_text_file, resolve_key_location};
-use crate::session::confirm::confirm_yes_no;
+use crate::session::input::cert_args::{read_text_file, resolve_key_location};
+use crate::session::input::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, query_host};

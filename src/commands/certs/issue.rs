@@ -9,8 +9,8 @@ use crate::base::files::sanitize_file_name;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::Certificate;
 use crate::op::host::CaKey;
-use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
-use crate::session::local_pki::{NewFiles, find_tls_files};
+use crate::session::bastion::local_pki::{NewFiles, find_tls_files};
+use crate::session::input::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
 use crate::session::{Context, Exit, Failure};
 
 /// The limit of X.509.

@@ -26,7 +26,7 @@ use crate::procedures::certs::key_places::list_local_keys;
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::spares;
 use crate::procedures::health::verdict::is_unlisted_and_up;
-use crate::session::dirs;
+use crate::session::bastion::dirs;
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::step::checks::next_start::known_cluster;

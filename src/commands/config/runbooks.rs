@@ -3,7 +3,7 @@
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::cluster::hooks::HookPoint;
 use crate::engine::runbook::Catalogue;
-use crate::session::catalogue::open_catalogue;
+use crate::session::act::catalogue::open_catalogue;
 use crate::session::settings::{Settings, TeamDirectory};
 use crate::ui::text;
 

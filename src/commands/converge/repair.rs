@@ -18,10 +18,11 @@ use crate::procedures::repair::examination::Obstacle;
 use crate::procedures::repair::members::{Breakage, Reason};
 use crate::procedures::repair::remedy::{Remedy, choose_remedy};
 use crate::session::act::{make_plan, non_empty_parameters, plan_and_run_on, run_plan, show_plan};
-use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::bastion::timer;
+use crate::session::bastion::timer::job::{self, JobArgs, Occasion};
+use crate::session::input::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::timer::job::{self, JobArgs, Occasion};
-use crate::session::{Context, Exit, Failure, timer};
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 
 /// A repair overrides no check, skips no backup, and changes neither the size nor the version.

@@ -3,9 +3,9 @@
 use super::CreateClusterArgs;
 use crate::base::hint::{Hint, etcdops};
 use crate::procedures::certs::key_places::list_local_keys;
-use crate::session::cert_args::{read_text_file, resolve_key_location};
-use crate::session::confirm::confirm_yes_no;
-use crate::session::local_pki::{NewCa, PkiPaths};
+use crate::session::bastion::local_pki::{NewCa, PkiPaths};
+use crate::session::input::cert_args::{read_text_file, resolve_key_location};
+use crate::session::input::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 

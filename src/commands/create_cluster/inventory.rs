@@ -13,11 +13,12 @@ use crate::cluster::observed::Observed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
 use crate::procedures::discovery::stored::{self, HostData};
 use crate::procedures::discovery::{agents, hosts};
-use crate::session::confirm::confirm_yes_no;
-use crate::session::connect::Secrets;
+use crate::session::bastion::dirs;
+use crate::session::connection::connect::Secrets;
 use crate::session::failure::NoCluster;
+use crate::session::input::confirm::confirm_yes_no;
 use crate::session::settings::{LoadedInventory, Settings, resolve_with_inventory};
-use crate::session::{Context, Exit, Failure, dirs};
+use crate::session::{Context, Exit, Failure};
 
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;

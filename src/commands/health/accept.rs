@@ -5,8 +5,9 @@ use crate::observe::Evidence;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::accepted::has_accepted_data;
 use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT};
+use crate::session::Context;
+use crate::session::last_known::accepted;
 use crate::session::settings::Settings;
-use crate::session::{Context, accepted};
 
 /// Reports the result, passes the state on to other accounts, and clears the marks of backups that have its data.
 pub(super) fn finish(

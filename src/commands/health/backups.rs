@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::backup_list::off_site::OffSiteRecord;
+use crate::backup_list::{BackupList, Lineage};
 use crate::base::duration::Span;
 use crate::base::files::free_space;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::{Authentication, Observed};
-use crate::etcd_files::off_site::OffSiteRecord;
-use crate::etcd_files::{BackupList, Lineage};
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
@@ -21,7 +21,7 @@ use crate::procedures::backup::store::BackupStore;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::procedures::health::verdict::Health;
 use crate::session::Context;
-use crate::session::remembered::read_last_known_state;
+use crate::session::last_known::remembered::read_last_known_state;
 use crate::session::settings::Settings;
 use crate::transport::Transport;
 

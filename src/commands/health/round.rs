@@ -27,13 +27,15 @@ use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::procedures::repair::examination::list_serving_hosts;
 use crate::procedures::repair::history::History;
-use crate::session::accepted::IntendedLosses;
-use crate::session::descriptions::Inspected;
-use crate::session::remembered::{self, read_last_record};
+use crate::session::advice::failed_starts;
+use crate::session::bastion::dirs;
+use crate::session::connection::slow_members::wait_with_message;
+use crate::session::last_known::accepted::IntendedLosses;
+use crate::session::last_known::descriptions::Inspected;
+use crate::session::last_known::remembered::{self, read_last_record};
 use crate::session::runs::LocalRuns;
 use crate::session::settings::Settings;
-use crate::session::slow_members::wait_with_message;
-use crate::session::{Context, dirs, failed_starts, runs};
+use crate::session::{Context, runs};
 use crate::transport::Transport;
 
 /// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.

@@ -7,7 +7,8 @@ use crate::procedures::health::examine::HostResponse;
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::trends::{Checkpoint, Reading, compare};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::session::{Context, dirs};
+use crate::session::Context;
+use crate::session::bastion::dirs;
 
 /// Adds problems to `health` and fsync times to `evidence`, and returns the notes. `is_known`: the cluster was seen before.
 pub(super) fn add(

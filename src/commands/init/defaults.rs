@@ -5,9 +5,9 @@ use crate::base::secret::Secret;
 use crate::cluster::inventory::Origin;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::discovery::draft::ClusterDraft;
-use crate::session::connect::Secrets;
+use crate::session::connection::connect::Secrets;
+use crate::session::connection::statefulset::load_pods_and_secrets;
 use crate::session::settings::{PasswordSource, Settings};
-use crate::session::statefulset::load_pods_and_secrets;
 use crate::session::{Context, Failure};
 
 /// The settings that later commands will get from the written entry.

@@ -17,7 +17,7 @@ use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::routes::works_as_advertised;
 use crate::procedures::discovery::tls_search::{CertificateFile, LARGEST, Owner, Search};
 use crate::procedures::discovery::{Connect, Seed, hosts, is_down};
-use crate::session::confirm::confirm_yes_no;
+use crate::session::input::confirm::confirm_yes_no;
 use crate::session::{Context, Exit, Failure};
 
 /// The time limit for the members to respond.

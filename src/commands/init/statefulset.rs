@@ -12,10 +12,10 @@ use crate::host::settings::pod_template::PodTemplate;
 use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::statefulset::credentials::{Access, Lacks, Rejection, Search, Suggestions, Trial, try_access};
+use crate::session::connection::statefulset::{list_kubeconfigs, load_pods_and_secrets, read_template};
 use crate::session::settings::{
     Environment, GlobalOptions, LoadedInventory, PasswordSource, ProcessEnv, Settings, resolve_with_inventory,
 };
-use crate::session::statefulset::{list_kubeconfigs, load_pods_and_secrets, read_template};
 use crate::session::{Context, Failure};
 use crate::transport::kubernetes::read_current_context;
 use crate::ui::can_prompt;

@@ -10,8 +10,9 @@ use crate::cluster::inventory::Inventory;
 use crate::cluster::inventory::address::parse_url;
 use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
+use crate::session::bastion::dirs;
 use crate::session::settings::load_inventory;
-use crate::session::{Context, Exit, Failure, dirs};
+use crate::session::{Context, Exit, Failure};
 
 /// The file, and what it has already.
 pub(super) struct InventoryFile {

@@ -7,8 +7,8 @@ use crate::base::hint::etcdops;
 use crate::cluster::statefulset::{RUNNING_POD, StatefulSet};
 use crate::procedures::statefulset::replace::{Replacement, is_past_removal};
 use crate::session::act::{make_plan, non_empty_parameters};
+use crate::session::connection::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::runs::LockPolicy;
-use crate::session::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::{Exit, Failure, runs};
 
 pub(super) async fn print_replacement(

@@ -4,8 +4,9 @@ use crate::base::hint::etcdops;
 use crate::observe::{Depth, observe};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::procedures::health::log_levels::{self, Until};
-use crate::session::hosts::select_hosts;
-use crate::session::{Context, Exit, Failure, misplaced};
+use crate::session::connection::misplaced;
+use crate::session::input::hosts::select_hosts;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::health_view;
 
 /// The runbook that provides the command's arguments and its JSON output.

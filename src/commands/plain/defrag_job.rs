@@ -10,10 +10,12 @@ use crate::op;
 use crate::procedures::jobs::Task;
 use crate::procedures::maintenance::scheduled_defrag::Policy;
 use crate::session::act::{make_plan, non_empty_parameters, run_plan, show_plan};
-use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::bastion::timer;
+use crate::session::bastion::timer::job::{self, JobArgs, Occasion};
+use crate::session::input::act_options::{ActOptions, Parameters};
+use crate::session::input::choose;
 use crate::session::settings::Settings;
-use crate::session::timer::job::{self, JobArgs, Occasion};
-use crate::session::{Context, Exit, Failure, choose, timer};
+use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, query_host};
 
 pub(super) const RUNBOOK: &str = "defrag";

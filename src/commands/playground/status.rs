@@ -9,7 +9,8 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::playground::{self, MemberResponse, Status, layout};
-use crate::session::{Exit, Failure, remembered};
+use crate::session::last_known::remembered;
+use crate::session::{Exit, Failure};
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 

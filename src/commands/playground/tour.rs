@@ -12,7 +12,7 @@ use crate::base::humanize::format_count;
 use crate::playground::keys::Keys;
 use crate::playground::state::PlaygroundState;
 use crate::playground::{self, MemberResponse};
-use crate::session::confirm::confirm_yes_no;
+use crate::session::input::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure};
 use crate::ui::prompt::Prompt;
 use crate::ui::text::wrap;

@@ -11,7 +11,9 @@ use crate::cluster::host::Host;
 use crate::playground::keys::Keys;
 use crate::playground::state::PlaygroundState;
 use crate::playground::{self, Options, Up, UpKind, layout};
-use crate::session::{Context, Exit, Failure, pins, remembered};
+use crate::session::backups::pins;
+use crate::session::last_known::remembered;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::text::{count, wrap};
 
 /// The time that `up` waits for health without `--timeout`.

@@ -4,16 +4,16 @@ use serde_json::json;
 
 use super::from_backup::Chosen;
 use super::{RecoverArgs, Restorer, RunbookCall};
+use crate::backup_list::StoredBackup;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::engine::plan::types::Plan;
-use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, show_plan};
-use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::backups::read_backup_list;
+use crate::session::input::act_options::{ActOptions, Parameters};
 use crate::session::{Exit, Failure};
 use crate::step::effects::ClusterEffect;
 use crate::ui::plan_view::chain::{Sequel, prepend_run};

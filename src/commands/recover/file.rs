@@ -4,12 +4,12 @@ use std::path::Path;
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
+use crate::backup_list::StoredBackup;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::session::backups::import::{derive_backup_name, report_selected_backup, suggest_import_fix};
-use crate::session::calls::call_backup_store;
+use crate::session::connection::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 
 /// Adds the file to the backup store, which verifies it, unless it is already there or the plan is only shown.

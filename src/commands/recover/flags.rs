@@ -9,9 +9,9 @@ use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::source::RestoreSource;
 use crate::session::Failure;
 use crate::session::act::non_empty_parameters;
-use crate::session::act_options::Parameters;
-use crate::session::act_options::old_data_to::check_old_data_destination;
-use crate::session::refusal::check_hosts;
+use crate::session::advice::refusal::check_hosts;
+use crate::session::input::act_options::Parameters;
+use crate::session::input::act_options::old_data_to::check_old_data_destination;
 
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.

@@ -5,19 +5,20 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{BACKUP_TIMEOUT, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
+use crate::backup_list::lineage::ClusterFilter;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::lineage::ClusterFilter;
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
-use crate::session::act_options::Parameters;
+use crate::session::backups::other_stores;
 use crate::session::backups::{find_named_backup, read_backup_list, revision};
-use crate::session::calls::call_backup_store;
-use crate::session::remembered::load_lineage;
+use crate::session::connection::calls::call_backup_store;
+use crate::session::input::act_options::Parameters;
+use crate::session::last_known::remembered::load_lineage;
 use crate::session::settings::Settings;
-use crate::session::{Exit, Failure, other_stores};
+use crate::session::{Exit, Failure};
 use crate::transport::Transport;
 
 /// The backup of a restore.

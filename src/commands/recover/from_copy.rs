@@ -6,16 +6,17 @@ use serde_json::json;
 use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::disable_auth::describe_stopped;
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
+use crate::backup_list::StoredBackup;
 use crate::base::hint::Hint;
 use crate::engine::plan::types::Plan;
-use crate::etcd_files::{Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::menu_hint;
 use crate::procedures::recovery::assess::{Assessment, Loss, LossLimit, OtherLoss, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
-use crate::session::hosts::select_hosts;
-use crate::session::remembered::read_last_known_state;
+use crate::session::input::hosts::select_hosts;
+use crate::session::last_known::remembered::read_last_known_state;
 use crate::session::{Exit, Failure};
 
 /// How the data of the host becomes a backup.

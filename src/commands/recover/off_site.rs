@@ -4,15 +4,15 @@ use std::path::Path;
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
+use crate::backup_list::StoredBackup;
+use crate::backup_list::off_site::is_url;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::StoredBackup;
-use crate::etcd_files::off_site::is_url;
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::off_site_choice::Gaps;
 use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
-use crate::session::calls::call_backup_store_with_progress;
-use crate::session::remembered::load_lineage;
+use crate::session::connection::calls::call_backup_store_with_progress;
+use crate::session::last_known::remembered::load_lineage;
 use crate::session::{Exit, Failure};
 use crate::ui::transfer_progress::TransferProgress;
 

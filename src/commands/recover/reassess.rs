@@ -7,8 +7,9 @@ use crate::engine::run::interrupt::Interrupt;
 use crate::procedures::recovery::assess::text::plan_again_hint;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices};
-use crate::session::act_options::ActOptions;
-use crate::session::{Exit, Failure, signals};
+use crate::session::bastion::signals;
+use crate::session::input::act_options::ActOptions;
+use crate::session::{Exit, Failure};
 
 pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Failure) -> Failure {
     let has_failed = matches!(failure.exit, Exit::Failed | Exit::InDoubt);

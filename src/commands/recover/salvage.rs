@@ -13,7 +13,7 @@ use crate::cluster::host::Host;
 use crate::procedures::recovery::assess::text::menu_hint;
 use crate::procedures::recovery::assess::{Assessment, LossLimit};
 use crate::session::act::non_empty_parameters;
-use crate::session::hosts::select_hosts;
+use crate::session::input::hosts::select_hosts;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 use crate::ui::plan_view::chain::Sequel;

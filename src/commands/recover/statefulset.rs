@@ -1,22 +1,22 @@
 //! `recover --manual` for a StatefulSet: prints the procedure.
 
 use super::RecoverArgs;
+use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::base::hint::{Command, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::statefulset::StatefulSet;
-use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 use crate::observe::Depth;
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
 use crate::procedures::statefulset::recover::Recovery;
 use crate::procedures::statefulset::source::{Choice, Sources};
+use crate::session::advice::refusal::check_hosts;
 use crate::session::backups::off_site::refuse_if_bucket_may_be_newer;
 use crate::session::backups::reader::{BackupReader, require_v3_data, resolve_file_path};
-use crate::session::refusal::check_hosts;
-use crate::session::remembered::{load_lineage, read_last_record};
+use crate::session::connection::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
+use crate::session::last_known::remembered::{load_lineage, read_last_record};
 use crate::session::settings::Settings;
-use crate::session::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::{Context, Exit, Failure, backups};
 use crate::transport::Transport;
 

@@ -3,13 +3,13 @@
 use futures_util::future::join;
 
 use super::{BACKUP_TIMEOUT, Restorer};
+use crate::backup_list::BackupList;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::description::Difference;
 use crate::cluster::host::Host;
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::etcd_files::BackupList;
 use crate::findings::problem::Problem;
 use crate::host::misplaced::{IDENTITY, Mismatch, SERVICE_MOVED};
 use crate::observe::Depth;
@@ -24,18 +24,19 @@ use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, FirstRepair, Goal, Planner};
-use crate::session::accepted::IntendedLosses;
+use crate::session::Failure;
 use crate::session::advice::{count_declared_voters, is_short};
 use crate::session::backups::off_site::add_off_site_copies;
+use crate::session::backups::other_stores;
 use crate::session::backups::read_backup_list;
-use crate::session::calls::fetch_backup_list;
-use crate::session::descriptions::Inspected;
-use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known_services};
-use crate::session::remembered::{self, read_last_record};
+use crate::session::connection::calls::fetch_backup_list;
+use crate::session::connection::misplaced::{UnknownService, refuse_other_cluster, require_known_services};
+use crate::session::connection::slow_members::wait_for_slow_members;
+use crate::session::last_known::accepted::IntendedLosses;
+use crate::session::last_known::descriptions::Inspected;
+use crate::session::last_known::remembered::{self, read_last_record};
+use crate::session::runs::takeover::{self, FailedRecoveries};
 use crate::session::runs::{self, LocalRuns, LockPolicy};
-use crate::session::slow_members::wait_for_slow_members;
-use crate::session::takeover::{self, FailedRecoveries};
-use crate::session::{Failure, other_stores};
 use crate::ui::recover_view;
 
 pub(super) struct Survey {

@@ -4,18 +4,19 @@ use std::path::{Path, PathBuf};
 
 use super::RehearseArgs;
 use super::binaries::{self, Binaries};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::files::free_space;
 use crate::base::files::scratch_dir;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
 use crate::procedures::backup::store::{BackupStore, is_path, list, workspace};
+use crate::session::backups::other_stores;
 use crate::session::backups::reader::{BackupReader, resolve_file_path};
-use crate::session::remembered::load_lineage;
+use crate::session::last_known::remembered::load_lineage;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, other_stores};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::can_prompt;
 
 /// The logs of a member: etcd reserves one file of 64 MB, and the next one.

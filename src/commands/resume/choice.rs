@@ -6,7 +6,7 @@ use crate::engine::event::RunOutcome;
 use crate::engine::run::store::StoredRun;
 use crate::engine::run::{left_behind, lock};
 use crate::observe::known_runs::KnownRun;
-use crate::session::adopt::{self, AdoptedRun};
+use crate::session::runs::adopt::{self, AdoptedRun};
 use crate::session::{Context, Exit, Failure, runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};

@@ -20,16 +20,17 @@ use crate::engine::run::other_run::suggest_revert;
 use crate::engine::run::store::StoredRun;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
-use crate::session::abandon::{
+use crate::session::act::manual::{ServiceStates, list_manual_commands};
+use crate::session::backups::pins;
+use crate::session::input::confirm::confirm;
+use crate::session::runs::RunLocation;
+use crate::session::runs::abandon::{
     StaleMarkers, clear_markers, clear_stale_markers, describe_due_hooks, record_abandonment,
 };
-use crate::session::adopt::{self, AdoptedRun};
-use crate::session::cleanup::offer_cleanup;
-use crate::session::confirm::confirm;
-use crate::session::manual::{ServiceStates, list_manual_commands};
-use crate::session::runs::RunLocation;
+use crate::session::runs::adopt::{self, AdoptedRun};
+use crate::session::runs::cleanup::offer_cleanup;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, pins, runs};
+use crate::session::{Context, Exit, Failure, runs};
 use crate::step::Effects;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};

@@ -7,10 +7,11 @@ use crate::cluster::host::ClusterConfig;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::lock;
 use crate::op::host::Marker;
-use crate::session::abandon::clear_markers;
-use crate::session::confirm::confirm;
-use crate::session::pins::PinRemoval;
-use crate::session::{Context, Exit, Failure, pins};
+use crate::session::backups::pins;
+use crate::session::backups::pins::PinRemoval;
+use crate::session::input::confirm::confirm;
+use crate::session::runs::abandon::clear_markers;
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 
 /// Clears the run's markers. If it is still running after all, it stops before its first change, because they are gone.

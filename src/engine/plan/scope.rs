@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::backup_list::Lineage;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::expr::{EngineValue, Expr};
 use crate::base::id::RunId;
 use crate::base::sort::StableSort;
@@ -18,8 +20,6 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::make_entity;
 use crate::engine::runbook::types::ParameterType;
-use crate::etcd_files::Lineage;
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::CallError;
 
 /// The inputs of expressions that stay the same for the whole plan.

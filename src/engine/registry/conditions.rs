@@ -9,8 +9,8 @@ use crate::procedures::membership::checks::{
     bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,
 };
 use crate::procedures::recovery::checks::{
-    authentication, content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable,
-    startable, strangers, v2_data,
+    authentication, content, dead, fenced, newest, old_copies, quota, recovered_version, restorable, startable,
+    strangers, v2_data,
 };
 use crate::procedures::repair::checks::repairable;
 use crate::procedures::settings::checks::settings_valid;
@@ -18,6 +18,7 @@ use crate::procedures::upgrade::checks::{cluster_version, member_store};
 use crate::step::checks::{
     clock, cluster, command, configurable, http, majority, member, next_start, quorum, reached, service,
 };
+use crate::step::checks::{disk, old_data};
 use crate::step::condition::kind::ConditionKind;
 
 /// The conditions, in the order of the reference.

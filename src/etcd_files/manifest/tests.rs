@@ -1,10 +1,8 @@
 use super::*;
-use crate::cluster::host::Keep;
-use crate::etcd_files::StoredBackup;
 
 /// A verified live backup.
-pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
-    let manifest = Manifest {
+pub(crate) fn sample_manifest(name: &str, taken: Timestamp) -> Manifest {
+    Manifest {
         schema: SCHEMA.to_owned(),
         made_by: None,
         name: name.to_owned(),
@@ -31,21 +29,15 @@ pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
         taken_after: Vec::new(),
         verified: Some(Verified { at: taken, run: None, digest: None, boot: None }),
         damage: None,
-    };
-    let path = format!("/library/{name}/snapshot.db");
-    StoredBackup::new(manifest, path)
-}
-
-pub(crate) fn keep_last(count: u32) -> Keep {
-    Keep { last: Some(count), ..Keep::default() }
+    }
 }
 
 #[test]
 fn a_manifest_is_one_flat_json_object() {
-    let backup = sample("b", Timestamp::UNIX_EPOCH);
-    let text = serde_json::to_string(&backup.manifest).unwrap();
+    let manifest = sample_manifest("b", Timestamp::UNIX_EPOCH);
+    let text = serde_json::to_string(&manifest).unwrap();
     assert!(text.contains("\"cluster_id\":\"1a\"") && text.contains("\"revision\":0"), "{text}");
-    assert_eq!(serde_json::from_str::<Manifest>(&text).unwrap(), backup.manifest);
+    assert_eq!(serde_json::from_str::<Manifest>(&text).unwrap(), manifest);
 }
 
 #[test]
@@ -59,11 +51,11 @@ fn the_store_revision_is_at_least_the_compacted_one() {
 
 #[test]
 fn entries_that_a_database_lacks_are_described() {
-    let mut backup = sample("x-db", Timestamp::UNIX_EPOCH);
-    assert_eq!(backup.manifest.describe_shortcomings(), None);
+    let mut manifest = sample_manifest("x-db", Timestamp::UNIX_EPOCH);
+    assert_eq!(manifest.describe_shortcomings(), None);
     let mut lacks = |missing_entries, uncertain_entries| {
         let (from, applied_entries, logical) = ("x".to_owned(), 0, false);
-        backup.manifest.extracted = Some(Extracted {
+        manifest.extracted = Some(Extracted {
             from,
             applied_entries,
             missing_entries,
@@ -71,7 +63,7 @@ fn entries_that_a_database_lacks_are_described() {
             logical,
             ..Extracted::default()
         });
-        backup.manifest.describe_shortcomings()
+        manifest.describe_shortcomings()
     };
     let warning = |entries: &str| {
         Some(format!(
@@ -88,30 +80,30 @@ fn entries_that_a_database_lacks_are_described() {
 /// Earlier versions did not apply the log.
 #[test]
 fn extracted_backup_reports_wal_replay() {
-    let mut backup = sample("x-db", Timestamp::UNIX_EPOCH);
+    let mut manifest = sample_manifest("x-db", Timestamp::UNIX_EPOCH);
     let old = r#"{"from":"x","missing_entries":0,"uncertain_entries":0}"#;
     let extracted: Extracted = serde_json::from_str(old).unwrap();
-    backup.manifest.extracted = Some(extracted.clone());
-    assert_eq!(backup.manifest.describe_shortcomings(), None);
-    backup.manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
-    let lacks = backup.manifest.describe_shortcomings().unwrap();
+    manifest.extracted = Some(extracted.clone());
+    assert_eq!(manifest.describe_shortcomings(), None);
+    manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
+    let lacks = manifest.describe_shortcomings().unwrap();
     assert!(lacks.contains("estimated the effect of 101 entries in the WAL of backup x"), "{lacks}");
 }
 
 #[test]
 fn the_age_of_an_added_file_is_a_minimum() {
-    let mut backup = sample("b", Timestamp::UNIX_EPOCH);
+    let mut manifest = sample_manifest("b", Timestamp::UNIX_EPOCH);
     let now = Timestamp::from_second(7200).unwrap();
-    assert_eq!(backup.manifest.format_age(now), "2 hours");
-    assert_eq!(backup.manifest.format_age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
-    backup.manifest.how = BackupMethod::Added;
-    assert_eq!(backup.manifest.format_age(now), "at least 2 hours (by the time of its file)");
+    assert_eq!(manifest.format_age(now), "2 hours");
+    assert_eq!(manifest.format_age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
+    manifest.how = BackupMethod::Added;
+    assert_eq!(manifest.format_age(now), "at least 2 hours (by the time of its file)");
 }
 
 #[test]
 fn a_backup_may_be_ten_minutes_ahead_of_the_clock() {
     let is_ahead = |seconds| {
-        sample("b", Timestamp::from_second(seconds).unwrap()).manifest.is_dated_in_future(Timestamp::UNIX_EPOCH)
+        sample_manifest("b", Timestamp::from_second(seconds).unwrap()).is_dated_in_future(Timestamp::UNIX_EPOCH)
     };
     assert_eq!([600, 601].map(is_ahead), [false, true]);
 }

@@ -1,11 +1,12 @@
 //! Whether the credentials of etcdops can take snapshots, which needs etcd's root role.
 
+use crate::backup_list::BackupList;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::cluster::tls;
-use crate::etcd_files::{BackupList, BackupMethod};
+use crate::etcd_files::BackupMethod;
 use crate::findings::login::{COMMON_NAME, MissingGrant, grant_root_hint, login_hint};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::execute_query;

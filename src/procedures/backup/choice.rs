@@ -5,8 +5,8 @@ use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
-use crate::etcd_files::backup_list::{BackupList, StoredBackup};
-use crate::etcd_files::lineage::{ClusterFilter, Lineage};
+use crate::backup_list::lineage::{ClusterFilter, Lineage};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::etcd_files::manifest::Manifest;
 
 /// What is known about the cluster to which a backup should belong.
@@ -108,8 +108,8 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
+    use crate::backup_list::samples::sample;
     use crate::cluster::host::Host;
-    use crate::etcd_files::manifest::tests::sample;
 
     fn holding(name: &str, second: i64, keys: u64) -> StoredBackup {
         let mut backup = sample(name, Timestamp::from_second(second).unwrap());

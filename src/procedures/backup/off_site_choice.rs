@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use crate::etcd_files::off_site::{OffSiteCopies, UnusableCopy, sort_newest_first};
-use crate::etcd_files::{BackupList, StoredBackup};
+use crate::backup_list::off_site::{OffSiteCopies, UnusableCopy, sort_newest_first};
+use crate::backup_list::{BackupList, StoredBackup};
 
 /// What the off-site locations could not contribute to a list of backups.
 #[derive(Debug, Default)]
@@ -83,7 +83,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::etcd_files::manifest::tests::sample;
+    use crate::backup_list::samples::sample;
 
     fn backup(hour: i64) -> StoredBackup {
         sample(&format!("b{hour}"), Timestamp::from_second(hour * 3600).unwrap())

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 
 use super::problems::too_old;
+use crate::backup_list::off_site::OffSiteRecord;
 use crate::base::hint::etcdops;
 use crate::base::humanize::format_seconds;
 use crate::cluster::host::OffSite;
-use crate::etcd_files::off_site::OffSiteRecord;
 use crate::findings::problem::{Code, Problem, warning};
 
 /// Reports places whose last copy failed, is missing or is old.
@@ -38,7 +38,7 @@ mod tests {
     use jiff::SignedDuration;
 
     use super::*;
-    use crate::etcd_files::off_site::{DestinationRecord, Failed};
+    use crate::backup_list::off_site::{DestinationRecord, Failed};
 
     #[test]
     fn a_failed_a_missing_and_an_old_copy_are_reported() {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::retention;
+use crate::backup_list::off_site::{SyncPlan, UnusableCopy, sort_newest_first};
+use crate::backup_list::{Protection, StoredBackup};
 use crate::cluster::host::Keep;
-use crate::etcd_files::backup_list::{Protection, StoredBackup};
-use crate::etcd_files::off_site::{SyncPlan, UnusableCopy, sort_newest_first};
 
 pub fn due(
     backup_store: &[StoredBackup],
@@ -47,8 +47,8 @@ pub fn due(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd_files::manifest::tests::{keep_last, sample};
-    use crate::etcd_files::off_site::DestinationRecord;
+    use crate::backup_list::off_site::DestinationRecord;
+    use crate::backup_list::samples::{keep_last, sample};
 
     #[test]
     fn missing_copies_that_the_rules_keep_are_sent() {

@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
+use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 
 /// Whether two inventory entries have an address in common.
 pub fn is_same_cluster(own: &ClusterConfig, other: &ClusterConfig) -> bool {

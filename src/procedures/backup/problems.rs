@@ -2,10 +2,11 @@
 
 use jiff::Timestamp;
 
+use crate::backup_list::BackupList;
+use crate::backup_list::lineage::ClusterFilter;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::lineage::ClusterFilter;
-use crate::etcd_files::{BackupList, Manifest};
+use crate::etcd_files::Manifest;
 use crate::findings::problem::{Code, Problem, warning};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
@@ -60,8 +61,8 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup_list::samples::sample;
     use crate::cluster::member::Id;
-    use crate::etcd_files::manifest::tests::sample;
     use crate::findings::problem::Severity;
     use crate::observe::sample::assert_contains;
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::backup_list::off_site::sort_newest_first;
+use crate::backup_list::{Protection, StoredBackup, Upcoming};
 use crate::base::sort::StableSort;
 use crate::cluster::host::Keep;
-use crate::etcd_files::backup_list::{Protection, StoredBackup, Upcoming};
 use crate::etcd_files::manifest::{BackupMethod, Manifest};
-use crate::etcd_files::off_site::sort_newest_first;
 
 /// The number of days for which a history snapshot is kept.
 const HISTORY_DAYS: i64 = 14;
@@ -231,12 +231,12 @@ fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup_list::BackupList;
+    use crate::backup_list::samples::during_alarm;
+    use crate::backup_list::samples::{keep_last, sample};
     use crate::cluster::member::Id;
-    use crate::etcd_files::backup_list::BackupList;
-    use crate::etcd_files::manifest::tests::{keep_last, sample};
     use crate::etcd_files::manifest::{Extracted, Form};
     use crate::etcd_files::suspect::Agreement;
-    use crate::etcd_files::suspect::tests::during_alarm;
     use crate::etcd_files::v2_export::V2Summary;
 
     /// One backup each hour, the newest first.

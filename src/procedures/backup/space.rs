@@ -3,11 +3,12 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::retention;
+use crate::backup_list::BackupList;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::host::{Backups, Keep};
 use crate::cluster::observed::Observed;
-use crate::etcd_files::{BackupList, BackupMethod};
+use crate::etcd_files::BackupMethod;
 use crate::findings::problem::{Code, Problem, warning};
 
 /// For the journal of a run, which shares the disk by default. Its plan may name thousands of backups.
@@ -89,8 +90,8 @@ pub fn has_expired_backups(settings: &Backups, store: &BackupList, now: Timestam
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup_list::samples::{keep_last, sample};
     use crate::cluster::observed::MemberState;
-    use crate::etcd_files::manifest::tests::{keep_last, sample};
 
     const GIB: u64 = 1 << 30;
 

@@ -3,12 +3,12 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::verdict::{ClusterVerdict, Health};
+use crate::backup_list::BackupList;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::printable::escape_line;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::BackupList;
 use crate::findings::problem::Code;
 use crate::observe::known_runs::KnownRuns;
 

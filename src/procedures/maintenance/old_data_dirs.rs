@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::covers::Coverage;
 pub use self::covers::Covers;
+use crate::backup_list::BackupList;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::join::join_all;
@@ -17,7 +18,6 @@ use crate::base::size;
 use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::host::Host;
 use crate::cluster::observed::{MemberHealth, Observed};
-use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::query_hosts;
 use crate::op::data_dir::DataDirState;

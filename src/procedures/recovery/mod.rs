@@ -12,7 +12,7 @@
 //!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.put_back`, `recovery.refresh_patroni`,
 //!   `recovery.full`, `recovery.own_writes`, `recovery.start`, `side.fence`
 //! - Actions for Kubernetes: `control_plane.inspect`, `control_plane.start`, `control_plane.stop`
-//! - Conditions: `authentication`, `content`, `dead`, `disk`, `fenced`, `newest`, `old_copies`, `old_data`, `quota`,
+//! - Conditions: `authentication`, `content`, `dead`, `fenced`, `newest`, `old_copies`, `quota`,
 //!   `recovered_version`, `restorable`, `startable`, `strangers`, `v2_data`
 
 pub mod assess;

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::backup_list::off_site::is_url;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::files::sanitize_file_name;
-use crate::etcd_files::off_site::is_url;
-use crate::etcd_files::{BackupList, Form, Manifest, Rewound, StoredBackup};
+use crate::etcd_files::{Form, Manifest, Rewound};
 use crate::op::BackupStoreOp;
 use crate::op::host::upgrade_backups::NAME_PREFIX;
 

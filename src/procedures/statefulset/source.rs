@@ -3,9 +3,10 @@
 use jiff::Timestamp;
 
 use super::procedure::{Obstacle, Procedure};
+use crate::backup_list::{BackupList, Lineage};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::MemberState;
-use crate::etcd_files::{BackupList, Lineage, Manifest};
+use crate::etcd_files::Manifest;
 use crate::observe::Evidence;
 use crate::op::comparison::host_or_endpoint;
 use crate::op::host::PodState;

@@ -1,13 +1,13 @@
 //! Takes the off-site copies into account when etcdops chooses a backup.
 
 use super::read_backup_list;
+use crate::backup_list::BackupList;
+use crate::backup_list::off_site::is_url;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::BackupList;
-use crate::etcd_files::off_site::is_url;
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::procedures::backup::off_site_choice::{Gaps, add_copies};
-use crate::session::calls::call_backup_store;
-use crate::session::remembered::load_lineage;
+use crate::session::connection::calls::call_backup_store;
+use crate::session::last_known::remembered::load_lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 use crate::transport::Transport;

@@ -6,13 +6,15 @@ use tokio::task::block_in_place;
 
 use super::import::{report_selected_backup, suggest_import_fix};
 use super::{find_named_backup, read_backup_list, revision, select_backup};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{BackupList, Damage, Manifest, StoredBackup};
+use crate::etcd_files::{Damage, Manifest};
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
+use crate::session::backups::other_stores;
 use crate::session::settings::{Settings, resolve};
-use crate::session::{Context, Exit, Failure, other_stores};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 
 pub(crate) struct BackupReader<'a> {

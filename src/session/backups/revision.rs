@@ -1,7 +1,8 @@
 //! `--revision`: finds a backup that has a revision, or explains why one does not have it.
 
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::{BackupList, Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::session::Failure;
 
 /// Parses the value of `--revision`. etcd's first revision is 1.
@@ -78,8 +79,8 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
+    use crate::backup_list::samples::sample;
     use crate::cluster::member::Id;
-    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn a_compacted_revision_is_found_only_in_a_backup_of_the_same_cluster() {

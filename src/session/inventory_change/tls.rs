@@ -14,7 +14,7 @@ use crate::cluster::observed::MemberHealth;
 use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
 use crate::observe::{Depth, observe};
-use crate::session::act_options::ActOptions;
+use crate::session::input::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 

@@ -4,7 +4,7 @@ use crate::base::join::join_all;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::op::{self, NoProgress};
 use crate::session::Context;
-use crate::session::calls::build_host_call;
+use crate::session::connection::calls::build_host_call;
 use crate::transport::Transport;
 
 /// Copies the end of a journal to the hosts. A host that cannot be reached keeps its old copy.

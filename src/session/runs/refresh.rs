@@ -15,7 +15,7 @@ use crate::engine::run::store::StoredRun;
 use crate::observe;
 use crate::op::Observations;
 use crate::session::Context;
-use crate::session::adopt::fetch_newer_record;
+use crate::session::runs::adopt::fetch_newer_record;
 use crate::step::NotDone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};

@@ -21,8 +21,9 @@ use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::run_symptoms::{is_obstacle, is_symptom};
 use crate::procedures::health::verdict::{Alert, ClusterVerdict, Health};
-use crate::session::act_options::ActOptions;
-use crate::session::{Context, Failure, takeover};
+use crate::session::input::act_options::ActOptions;
+use crate::session::runs::takeover;
+use crate::session::{Context, Failure};
 use crate::transport::Transport;
 
 /// The locking commands that are not generated from a runbook header.

@@ -10,7 +10,8 @@ use super::{ClusterEntry, control_plane};
 use crate::base::sort::CollectMap;
 use crate::observe::record::LastKnown;
 use crate::playground::{layout, root_in};
-use crate::session::{Failure, dirs};
+use crate::session::Failure;
+use crate::session::bastion::dirs;
 
 /// The environment variables. An empty one counts as not set.
 #[derive(Clone, Debug, Default)]

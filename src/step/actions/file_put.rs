@@ -4,10 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
+use crate::backup_list::StoredBackup;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
-use crate::etcd_files::{Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::effects::{BackupEffect, FileEffect};

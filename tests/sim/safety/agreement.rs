@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use etcdops::backup_list::BackupList;
 use etcdops::base::duration::Span;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
@@ -11,7 +12,6 @@ use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::etcd_files::BackupList;
 use etcdops::observe::record::LastKnown;
 use etcdops::procedures::recovery::method::Method;
 use etcdops::procedures::recovery::planner::{self, BackupFound, Choice, Findings, Goal, Planner};

@@ -10,7 +10,7 @@ use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::op::{Call, CallError, CallTarget, Fault, ProgressSink};
-use etcdops::session::refusal::failure_from_refusals;
+use etcdops::session::advice::refusal::failure_from_refusals;
 use etcdops::step::Risk;
 use etcdops::transport::{FutureReply, Transport};
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use etcdops::backup_list::BackupList;
 use etcdops::base::duration::Span;
 use etcdops::base::hint::Hint;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::run::summary;
-use etcdops::etcd_files::BackupList;
 use etcdops::findings::problem::{Code, Problem, Severity};
 use etcdops::observe::{self, Depth};
 use etcdops::op::{BackupStoreOp, Query};

@@ -5,9 +5,10 @@ use crate::base::id::RunId;
 use crate::cluster::runs::summary::{REPAIR_RUNBOOK, RunOutcome, RunSummary};
 use crate::engine::run::operator::is_process_alive;
 use crate::engine::run::summary::has_started_changes;
-use crate::session::adopt::{self, AdoptedRun};
 use crate::session::runs::LocalRuns;
-use crate::session::{Exit, Failure, abandon};
+use crate::session::runs::abandon;
+use crate::session::runs::adopt::{self, AdoptedRun};
+use crate::session::{Exit, Failure};
 
 /// Abandons this account's repairs that have changed nothing. Returns their IDs.
 pub(super) async fn close_unchanged_repairs(pass: Pass<'_>) -> Vec<RunId> {

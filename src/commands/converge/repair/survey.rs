@@ -22,9 +22,10 @@ use crate::procedures::repair::members::{Earlier, Exemption, Reason};
 use crate::procedures::repair::remedy::exclude_forbidden_spares;
 use crate::procedures::repair::sightings::{Clocks, SCHEMA, Sightings};
 use crate::session::backups::read_backup_list;
-use crate::session::remembered::{self, read_last_record};
+use crate::session::bastion::dirs;
+use crate::session::input::choose;
+use crate::session::last_known::remembered::{self, read_last_record};
 use crate::session::runs::{self, LocalRuns};
-use crate::session::{choose, dirs};
 
 /// etcd limits the election timeout to 50 s, and the heartbeat interval to a fifth of it.
 const LONGEST_HEARTBEAT: Duration = Duration::from_secs(10);

@@ -8,7 +8,7 @@ use crate::op::host::stop_control_plane::IDLE_MINUTES;
 use crate::op::{self, NoProgress};
 use crate::procedures::recovery::steps::control_plane_start::CALL_TIMEOUT;
 use crate::session::Context;
-use crate::session::calls::build_host_call;
+use crate::session::connection::calls::build_host_call;
 use crate::step::effects::DependentEffect;
 use crate::transport::Transport;
 

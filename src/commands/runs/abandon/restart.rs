@@ -15,7 +15,7 @@ use crate::observe;
 use crate::op::Query;
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::session::act::{self, non_empty_parameters};
-use crate::session::act_options::ActOptions;
+use crate::session::input::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 use crate::step::effects::ServiceEffect;

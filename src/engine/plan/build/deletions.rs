@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
-use crate::etcd_files::backup_list::Upcoming;
+use crate::backup_list::Upcoming;
 use crate::step::{Action, Invocation};
 
 impl Builder<'_> {

@@ -1,12 +1,12 @@
 use super::{ExpressionCache, NO_BACKUPS, ValueSources};
+use crate::backup_list::BackupList;
+use crate::backup_list::samples::sample;
 use crate::base::expr::Expr;
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::scope::ROOTS;
 use crate::engine::runbook::scope::tests::find_type_mismatches;
-use crate::etcd_files::BackupList;
-use crate::etcd_files::manifest::tests::sample;
 
 #[test]
 fn member_hosts_exclude_spares_when_no_member_responds() {

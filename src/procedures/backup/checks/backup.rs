@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup_list::{BackupList, Lineage};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::{BackupList, Lineage, Manifest};
+use crate::etcd_files::Manifest;
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -184,7 +185,7 @@ impl Condition for BackupIs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd_files::manifest::tests::sample;
+    use crate::backup_list::samples::sample;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::ConditionTestExt;

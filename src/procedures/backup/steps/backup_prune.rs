@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::backup_list::BackupList;
+use crate::backup_list::Upcoming;
 use crate::base::humanize::abbreviate_inline;
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
-use crate::etcd_files::BackupList;
-use crate::etcd_files::backup_list::Upcoming;
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations};
 use crate::procedures::backup::retention;
 use crate::step::effects::{BackupEffect, Pruning};
@@ -146,7 +146,7 @@ mod tests {
     use jiff::{SignedDuration, Timestamp};
 
     use super::*;
-    use crate::etcd_files::manifest::tests::sample;
+    use crate::backup_list::samples::sample;
 
     #[test]
     fn a_run_keeps_its_own_backup_also_when_its_clock_has_gone_back() {

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::backup_list::Upcoming;
+use crate::backup_list::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::humanize::{abbreviate_inline, format_count};
-use crate::etcd_files::backup_list::Upcoming;
-use crate::etcd_files::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
-use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations, Query};
 use crate::procedures::backup::off_site_retention::due;
 use crate::step::effects::{BackupEffect, Pruning};

@@ -5,13 +5,14 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::backup_list::StoredBackup;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::base::sort::StableSort;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::version::Version;
-use crate::etcd_files::{Agreement, Manifest, StoredBackup};
+use crate::etcd_files::{Agreement, Manifest};
 use crate::findings::login::login_hint;
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::v2::V2Member;

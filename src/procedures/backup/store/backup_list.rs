@@ -8,11 +8,12 @@ use rustix::fs::OFlags;
 
 use super::describe_store;
 use super::sharing::HOW_TO_SHARE;
+use crate::backup_list::off_site::sort_newest_first;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::directory::{Directory, Entry};
 use crate::base::format;
 use crate::base::size::format_bytes;
-use crate::etcd_files::off_site::sort_newest_first;
-use crate::etcd_files::{BackupList, Manifest, StoredBackup, manifest};
+use crate::etcd_files::{Manifest, manifest};
 use crate::op::{CallError, Fault};
 
 /// The manifest's file.
@@ -225,8 +226,8 @@ fn incomplete(file: &Entry, size: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup_list::samples::sample;
     use crate::base::files::write_private;
-    use crate::etcd_files::manifest::tests::sample;
 
     /// Makes a directory with the manifest of backup `name`, and its file with this size.
     fn put(backup_store: &Path, dir: &str, name: &str, size: Option<u64>) {

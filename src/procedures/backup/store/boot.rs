@@ -15,9 +15,10 @@ use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{BackupStore, disk_error, file_error, link_or_copy, unreadable, workspace};
+use crate::backup_list::StoredBackup;
+use crate::etcd_files::BootVerification;
 use crate::etcd_files::hash_kv::compute_hash_kv;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{BootVerification, StoredBackup};
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 const WHAT: &str = "boot a backup";

@@ -29,8 +29,9 @@ pub(super) use self::listing::Listing;
 use self::storage_class::ArchivedObjects;
 use super::aws::{Access, read_environment, resolve_access};
 use super::backup_list::{LONGEST, MANIFEST, parse};
+use crate::backup_list::StoredBackup;
 use crate::cluster::host::OffSite;
-use crate::etcd_files::{Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::{CallError, Fault};
 
 /// No retry of a small request starts after this time.

@@ -6,6 +6,7 @@ use super::backup_list::MANIFEST;
 use super::boot::BootFailure;
 use super::take::{digest, read, to_json};
 use super::{BackupStore, Plain, backup_list, file_error, in_use, is_path};
+use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -15,8 +16,7 @@ use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::manifest::Encrypted;
 use crate::etcd_files::wal::Position;
 use crate::etcd_files::{
-    BootVerification, ClientData, DigestAlgorithm, Inspected, Manifest, READER_VERSION, StoredBackup, Verified,
-    WantedDigests,
+    BootVerification, ClientData, DigestAlgorithm, Inspected, Manifest, READER_VERSION, Verified, WantedDigests,
 };
 use crate::op::{CallError, Fault, NoProgress, ProgressSink};
 

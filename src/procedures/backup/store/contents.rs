@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use super::{BackupStore, backup_list, unreadable};
+use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::sort::StableSort;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::summary::read_samples;
-use crate::etcd_files::{Damage, Manifest, StoredBackup};
+use crate::etcd_files::{Damage, Manifest};
 use crate::op::data_dir::Relation;
 use crate::op::{CallError, DataDirState};
 

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
 use super::{BackupStore, backup_list, file_error, publish_backup, refused, unnamed_file};
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::draft::DirDraft;
-use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 impl BackupStore {

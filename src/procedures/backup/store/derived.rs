@@ -3,8 +3,9 @@
 use std::fs::File;
 
 use super::{BackupStore, SNAPSHOT, publish_backup};
+use crate::backup_list::StoredBackup;
 use crate::base::draft::DirDraft;
-use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
+use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest};
 use crate::op::{CallError, ProgressSink};
 
 /// The new file, and the backup that it was made from.

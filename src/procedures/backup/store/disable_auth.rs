@@ -2,9 +2,10 @@
 
 use super::derived::Derived;
 use super::{BackupStore, SNAPSHOT, disk_error, refused, unnamed_file, unreadable, v2_keys};
+use crate::backup_list::StoredBackup;
 use crate::etcd_files::disable_auth::disable_auth;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{BackupContent, Extracted, StoredBackup, WantedDigests, inspect};
+use crate::etcd_files::{BackupContent, Extracted, WantedDigests, inspect};
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {

@@ -9,13 +9,14 @@ use std::sync::{Arc, Mutex, Weak};
 
 use super::take::check_written;
 use super::{BackupStore, backup_list, disk_error, refused, unnamed_file};
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::encryption::{DecryptionError, PrivateKeys, Recipients, decrypt, encrypt, key_override};
 use crate::base::files::nearest_existing_dir;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
-use crate::etcd_files::{Manifest, StoredBackup, compute_blake3};
+use crate::etcd_files::{Manifest, compute_blake3};
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::lock;
 

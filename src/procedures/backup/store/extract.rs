@@ -13,6 +13,7 @@ use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;
 use super::{BackupStore, SNAPSHOT, unnamed_file, unreadable};
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::hint::etcdops;
 use crate::etcd_files::archive::{ArchiveFile, list_contiguous_files};
@@ -20,7 +21,7 @@ use crate::etcd_files::data_dir::find_database;
 use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::{Entries, Unapplied};
-use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
+use crate::etcd_files::{Extracted, Inspected, Manifest, WantedDigests, inspect, inspect_archive};
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use super::take::{check_written, digest, read};
 use super::{ARCHIVE, BackupStore, backup_list, disk_error, publish_backup, unreadable};
+use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::draft::DirDraft;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
-use crate::etcd_files::{BackupMethod, BackupSource, Inspected, Manifest, StoredBackup, WantedDigests};
+use crate::etcd_files::{BackupMethod, BackupSource, Inspected, Manifest, WantedDigests};
 use crate::op::backup_store::Fetch;
 use crate::op::host::FilePart;
 use crate::op::{CallError, Fault, ProgressSink};

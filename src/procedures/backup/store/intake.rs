@@ -13,13 +13,12 @@ use super::{
     ARCHIVE, BackupStore, CHUNK_SIZE, SNAPSHOT, backup_list, disk_error, publish_backup, refused, stored_sha256,
     unnamed_file,
 };
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::clock;
 use crate::base::files::{free_space, nearest_existing_dir};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::etcd_files::form::{UnknownForm, detect_form};
-use crate::etcd_files::{
-    BackupList, BackupMethod, BackupSource, Form, Inspected, Manifest, Origin, StoredBackup, inspect_any,
-};
+use crate::etcd_files::{BackupMethod, BackupSource, Form, Inspected, Manifest, Origin, inspect_any};
 use crate::op::backup_store::Add;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 

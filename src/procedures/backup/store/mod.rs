@@ -65,15 +65,14 @@ use std::time::Duration;
 
 use tokio::task::block_in_place;
 
+use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::draft::{self, DirDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
-use crate::etcd_files::{
-    BackupMethod, BackupSource, DigestAlgorithm, Inspected, Manifest, READER_VERSION, StoredBackup, Verified,
-};
+use crate::etcd_files::{BackupMethod, BackupSource, DigestAlgorithm, Inspected, Manifest, READER_VERSION, Verified};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, ProgressSink, THIS_MACHINE};
 
 use crate::transport::Transport;

@@ -11,16 +11,17 @@ use super::backup_list::is_name;
 use super::bucket::{IDLE_TIMEOUT, Listing, ObjectBucket, is_outage};
 use super::take::digest;
 use super::{BackupStore, disk_error, file_error, publish_backup, stored_sha256, unreadable};
+use crate::backup_list::StoredBackup;
+use crate::backup_list::off_site::{
+    Deletions, DestinationRecord, Failed, OffSiteCopies, OffSiteRecord, SENT_FORMAT, SENT_SCHEMA,
+};
 use crate::base::directory::{self, Entry};
 use crate::base::draft::DirDraft;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
 use crate::base::join::join_all;
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
-use crate::etcd_files::off_site::{
-    Deletions, DestinationRecord, Failed, OffSiteCopies, OffSiteRecord, SENT_FORMAT, SENT_SCHEMA,
-};
-use crate::etcd_files::{Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 use crate::procedures::backup::off_site_retention::due;
 

@@ -6,11 +6,12 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::{ARCHIVE, BackupStore, disk_error, intake};
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::hash::Blake3Writer;
 use crate::etcd_files::file::infer_form_from_size;
 use crate::etcd_files::source::{FileSource, ReadAt};
-use crate::etcd_files::{Agreement, BackupSource, Form, Manifest, StoredBackup, archive};
+use crate::etcd_files::{Agreement, BackupSource, Form, Manifest, archive};
 use crate::op::backup_store::Fetch;
 use crate::op::host::old_data_dirs::LeavingData;
 use crate::op::{CallError, ProgressSink};

@@ -12,14 +12,15 @@ use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
 use super::{BackupStore, backup_list, disk_error, file_error, in_use, is_path, remove};
+use crate::backup_list::Protection;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::directory;
 use crate::base::files::{read_limited, write_with_mode};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::base::ownership::{self, Kind};
 use crate::cluster::host::Keep;
-use crate::etcd_files::backup_list::Protection;
-use crate::etcd_files::{BackupList, Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::{CallError, Fault};
 
 const SCHEMA: &str = "etcdops/pin/v1";

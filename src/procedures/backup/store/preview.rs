@@ -4,7 +4,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use super::{BackupStore, SNAPSHOT};
-use crate::etcd_files::{BackupContent, BackupMethod, ClientData, Form, Inspected, StoredBackup};
+use crate::backup_list::StoredBackup;
+use crate::etcd_files::{BackupContent, BackupMethod, ClientData, Form, Inspected};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, ProgressSink, Reply};
 use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport};
 

@@ -4,9 +4,10 @@ use std::path::Path;
 
 use super::derived::Derived;
 use super::{BackupStore, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable, v2_keys};
+use crate::backup_list::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, write_rewound};
 use crate::etcd_files::manifest::Rewound;
-use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
+use crate::etcd_files::{Extracted, WantedDigests, inspect};
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {

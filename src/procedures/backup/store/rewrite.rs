@@ -2,8 +2,9 @@
 
 use super::derived::Derived;
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable, v2_keys};
+use crate::backup_list::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, write_logical_copy};
-use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
+use crate::etcd_files::{Extracted, WantedDigests, inspect};
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {

@@ -12,6 +12,7 @@ use super::{
     BackupStore, SNAPSHOT, backup_list, disk_error, no_host_transport_error, publish_backup, refused, unnamed_file,
     unreadable,
 };
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
@@ -19,7 +20,7 @@ use crate::etcd_files::packing::Packing;
 use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
 use crate::etcd_files::source::{FileSource, ReadAt};
 use crate::etcd_files::wal::{SegmentName, check_segment_size};
-use crate::etcd_files::{BackupMethod, BackupSource, Manifest, StoredBackup, WantedDigests, inspect};
+use crate::etcd_files::{BackupMethod, BackupSource, Manifest, WantedDigests, inspect};
 use crate::op::backup_store::{Add, DamagedData, Salvage};
 use crate::op::host::Command;
 use crate::op::{self, CallError, Fault, ProgressSink};

@@ -6,13 +6,13 @@ use rustix::fs::Access;
 
 use super::backup_list;
 use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, file_error, off_site, refused, undo_records};
+use crate::backup_list::StoredBackup;
 use crate::base::directory::{self, Directory};
 use crate::base::files::{create_private_dir, nearest_existing_dir, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
 use crate::base::machine::NeedsLinux;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 
 /// The last known state that an operator has accepted or restored.

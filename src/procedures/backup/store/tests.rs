@@ -3,9 +3,9 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::*;
+use crate::backup_list::samples::sample;
 use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
-use crate::etcd_files::manifest::tests::sample;
 use crate::op::NoProgress;
 use crate::op::backup_store::Add;
 

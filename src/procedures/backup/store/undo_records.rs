@@ -7,12 +7,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish_backup, refused, unnamed_file};
+use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::draft::DirDraft;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::wal::Unapplied;
-use crate::etcd_files::{BackupContent, BackupMethod, Form, Inspected, StoredBackup, compute_blake3};
+use crate::etcd_files::{BackupContent, BackupMethod, Form, Inspected, compute_blake3};
 use crate::op::{CallError, ProgressSink};
 
 const SAVE: &str = "save the previous state of the keys";

@@ -1,8 +1,8 @@
 //! Hints that depend on the backup store, which is read while the members are asked.
 
 use super::{from_backup, sides};
+use crate::backup_list::BackupList;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::BackupList;
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::Health;
 

@@ -2,11 +2,11 @@
 
 use super::space::disarm;
 use super::{Evidence, sides};
+use crate::backup_list::BackupList;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
-use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, notice, warning};
 use crate::observe::compare::{Comparison, EqualMembers};
 use crate::observe::hashes::voter_names;

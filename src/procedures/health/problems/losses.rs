@@ -1,12 +1,12 @@
 //! Reports previously observed data that is gone, and the hosts that may still have it.
 
 use super::{Evidence, difference, from_backup, sides, subject};
+use crate::backup_list::BackupList;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
-use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::observe::record::LastKnown;

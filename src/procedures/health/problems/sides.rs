@@ -2,11 +2,11 @@
 //! first, and the operator chooses.
 
 use super::Evidence;
+use crate::backup_list::BackupList;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::MemberHealth;
-use crate::etcd_files::BackupList;
 use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::op::comparison::is_started_voter;
 use crate::step::sides::Side;

@@ -12,7 +12,7 @@ use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
 use super::tally::Tally;
 use super::{KeyRestorer, MAX_TXN_OPS, MemberClient, objects, refused, revert, undo};
-use crate::etcd_files::StoredBackup;
+use crate::backup_list::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, EntrySummary, Keys};
 use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
 use crate::op::{BackupStoreResponse, CallError, Rejection};

@@ -23,11 +23,11 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::backup_list::StoredBackup;
 use crate::base::files::sanitize_file_name;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
-use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, ProgressSink, Rejection};
 use crate::procedures::backup::store::{BackupStore, KEY_LIST_PREFIX, KEY_RECORD_AGE, refused};

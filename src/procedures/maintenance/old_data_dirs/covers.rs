@@ -2,10 +2,11 @@
 
 use super::OldDataOnHost;
 use super::history::History;
+use crate::backup_list::BackupList;
 use crate::base::duration::Span;
 use crate::cluster::member::MemberIds;
 use crate::cluster::observed::{MemberHealth, Observed};
-use crate::etcd_files::{BackupList, Manifest};
+use crate::etcd_files::Manifest;
 use crate::observe::lookups::{sample_backup, sample_data_dirs};
 use crate::op;
 use crate::op::data_dir::{DataDirState, Proof, Relation};

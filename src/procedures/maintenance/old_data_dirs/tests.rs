@@ -3,11 +3,12 @@
 use jiff::Timestamp;
 
 use super::*;
+use crate::backup_list::StoredBackup;
+use crate::backup_list::samples::sample;
 use crate::cluster::member::Id;
 use crate::cluster::observed::MemberState;
-use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::wal::Position;
-use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, Manifest, StoredBackup};
+use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, Manifest};
 use crate::observe::sample::member;
 
 const OLD: Id = Id(0xa);

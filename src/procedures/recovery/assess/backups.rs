@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
+use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::Manifest;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::{BackupList, Lineage, Manifest, StoredBackup};
 use crate::op::DataDirState;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
+use crate::backup_list::BackupList;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{AcceptedState, LastKnownState};
-use crate::etcd_files::BackupList;
 use crate::op::data_dir::SetAsideData;
 
 /// The last observed state of a cluster, and its backups.

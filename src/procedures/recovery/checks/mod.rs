@@ -3,11 +3,9 @@
 pub mod authentication;
 pub mod content;
 pub mod dead;
-pub mod disk;
 pub mod fenced;
 pub mod newest;
 pub mod old_copies;
-pub mod old_data;
 pub mod quota;
 pub mod recovered_version;
 pub mod restorable;

@@ -115,9 +115,9 @@ impl Condition for V2Data {
 #[cfg(test)]
 mod tests {
     use super::V2Data;
+    use crate::backup_list::samples::sample;
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
-    use crate::etcd_files::manifest::tests::sample;
     use crate::etcd_files::{ForcedIds, Form};
     use crate::op::data_dir::DataDirState;
     use crate::op::host::HostResponse;
@@ -135,7 +135,7 @@ mod tests {
             Observation::Host(HostResponse::DataDir(Box::new(data_dir)))
         };
         let mut backup = sample("b", jiff::Timestamp::UNIX_EPOCH);
-        let judged = |backup: &crate::etcd_files::StoredBackup, second: bool| {
+        let judged = |backup: &crate::backup_list::StoredBackup, second: bool| {
             let found = Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(backup.clone()))));
             let mut verdict = None;
             with_context(|context| {

@@ -4,13 +4,13 @@ use jiff::Timestamp;
 
 use super::states::{Service, Situation};
 use super::{Choice, Findings, Obstacle, Planner};
+use crate::backup_list::{BackupList, Lineage};
 use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::list_hosts_to_restore;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::v2_export::V2Summary;
-use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::lookups::sample_backup;
 use crate::op::{DataDirState, Fault};
 use crate::procedures::recovery::assess::text::{dead_args, list};

@@ -10,12 +10,12 @@ mod sequences;
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
+use crate::backup_list::BackupList;
+use crate::backup_list::samples::sample;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::BackupList;
 use crate::etcd_files::key_sample::tests::samples_up_to;
-use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::wal::Position;
 use crate::observe::sample::{assert_contains, member};
 use crate::op::data_dir::MemberRole;

@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 
 use super::{BackupFound, Choices, Findings};
+use crate::backup_list::lineage::ClusterFilter as _;
+use crate::backup_list::{BackupList, Lineage};
 use crate::base::humanize::format_seconds;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::lineage::ClusterFilter as _;
-use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::op;
 use crate::op::host::upgrade_backups::UpgradeBackup;

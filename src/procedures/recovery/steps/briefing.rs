@@ -5,11 +5,12 @@ use std::fmt::Display;
 use serde_json::{Value, json};
 
 use super::remains::Remains;
+use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::base::hint::etcdops;
 use crate::base::humanize::{abbreviate_inline, format_count, format_thousands};
 use crate::base::quote::join;
 use crate::cluster::observed::{Authentication, LastKnownState};
-use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
+use crate::etcd_files::{ClientData, Manifest};
 use crate::findings::login::etcdctl_argv;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::briefing::RecoveryBriefing;
 use super::patroni::{self, Decision, LastState};
+use crate::backup_list::StoredBackup;
+use crate::backup_list::off_site::is_url;
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::printable::escape_line;
-use crate::etcd_files::StoredBackup;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
-use crate::etcd_files::off_site::is_url;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::step::{NotDone, Output};

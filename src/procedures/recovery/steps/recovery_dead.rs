@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::backup_list::StoredBackup;
 use crate::cluster::member::Member;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::StoredBackup;
 use crate::op::{self, DataDirState, Observations};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 

@@ -1,12 +1,12 @@
 //! What is left of a cluster: the units and data directories on the hosts that are not declared dead, the members that
 //! respond, and the backups.
 
+use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::base::hint::etcdops;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::key_sample::KeySample;
-use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::op::{BackupStoreOp, DataDirState, Observations, Query, QueryResult};
 use crate::procedures::recovery::assess::{

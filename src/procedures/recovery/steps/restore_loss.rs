@@ -2,7 +2,7 @@
 
 use super::recovery_from_backup::RecoveryFromBackup;
 use super::remains::Remains;
-use crate::etcd_files::StoredBackup;
+use crate::backup_list::StoredBackup;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::StepContext;
 

@@ -1,8 +1,8 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
+use crate::backup_list::StoredBackup;
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::StoredBackup;
 use crate::procedures::recovery::assess::MIN_BUMP;
 use crate::step::StepContext;
 

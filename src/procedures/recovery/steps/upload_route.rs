@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::etcd_files::StoredBackup;
+use crate::backup_list::StoredBackup;
 use crate::op::{self, Observations};
 
 /// etcd accepts the next member only after the last one has been connected for this long.

@@ -4,11 +4,12 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::backup_list::StoredBackup;
 use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
 use crate::cluster::version::table::V3_3;
+use crate::etcd_files::Form;
 use crate::etcd_files::data_dir::V2_DIR;
-use crate::etcd_files::{Form, StoredBackup};
 use crate::procedures::backup::store::check_executable;
 use crate::transport::process;
 

@@ -11,9 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ObjectBucket;
 use super::errors::explain;
+use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::hash::Sha256Writer;
-use crate::etcd_files::{Manifest, StoredBackup};
+use crate::etcd_files::Manifest;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 use crate::procedures::backup::store::backup_list::MANIFEST;
 use crate::procedures::backup::store::take::to_json;

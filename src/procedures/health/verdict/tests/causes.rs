@@ -1,8 +1,8 @@
 //! One cause is one line with one hint.
 
 use super::*;
-use crate::etcd_files::manifest::tests::sample;
-use crate::etcd_files::{BackupList, StoredBackup};
+use crate::backup_list::samples::sample;
+use crate::backup_list::{BackupList, StoredBackup};
 use crate::host::service::UnitState;
 use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::observe::record::LastKnown;

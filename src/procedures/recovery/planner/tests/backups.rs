@@ -123,7 +123,7 @@ fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
 
 #[test]
 fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
-    let mut backup = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
+    let mut backup = crate::backup_list::samples::sample("old", Timestamp::UNIX_EPOCH);
     backup.manifest.cluster = cluster().name;
     let backup_list = BackupList { backups: vec![backup], broken: Vec::new() };
     let known = LastKnownState { cluster_id: Some(Id(0x2b)), ..LastKnownState::default() };
@@ -167,7 +167,7 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     assert_eq!(best(3), "empty-2", "the operator has accepted the loss");
     for revision in [3, 43] {
         let (known, now) = (LastKnownState { revision, ..known.clone() }, Timestamp::from_second(2400).unwrap());
-        let lineage = crate::etcd_files::Lineage::of(&backup_list, &cluster(), &known);
+        let lineage = crate::backup_list::Lineage::of(&backup_list, &cluster(), &known);
         assert_eq!(backup_list.default_for_restore(&lineage, now).unwrap().manifest.name, best(revision));
         assert_eq!(BackupFound::of(&backup_list, &cluster(), &known, now).len(), 2, "both are offered");
     }

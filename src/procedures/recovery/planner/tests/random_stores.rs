@@ -3,7 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::etcd_files::{Agreement, BackupMethod, Extracted, Lineage, Manifest, StoredBackup};
+use crate::backup_list::{Lineage, StoredBackup};
+use crate::etcd_files::{Agreement, BackupMethod, Extracted, Manifest};
 use crate::procedures::recovery::assess::OtherLoss;
 
 const ID: Id = Id(0x1a);
