@@ -5,7 +5,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::supplied::build_schema;
-use super::{Action, Output};
+use super::output::build_output_schema;
+use super::{Action, Fact, Output, OutputDeclaration};
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {
@@ -17,8 +18,7 @@ pub struct ActionKind {
     /// The success of its phase does not imply its result, so the result is printed.
     pub is_output_shown: bool,
     pub schema: fn() -> Schema,
-    /// The fields of its output, for expressions.
-    pub output: &'static [Output],
+    pub output: OutputDeclaration,
     pub(crate) build: fn(&Value) -> Result<Box<dyn Action>, String>,
 }
 
@@ -31,7 +31,7 @@ impl ActionKind {
             is_holdable: false,
             is_output_shown: false,
             schema: build_schema::<T>,
-            output: &[],
+            output: OutputDeclaration::Listed(&[]),
             build: |with| parse_parameters::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
         }
     }
@@ -41,10 +41,20 @@ impl ActionKind {
         Self { on_hosts: true, ..Self::new::<T>(name) }
     }
 
-    /// Declares the fields of its output.
+    /// A fact about the cluster as a whole.
+    pub const fn fact<T: Fact + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+        Self { output: OutputDeclaration::Derived(build_output_schema::<T::Output>), ..Self::new::<T>(name) }
+    }
+
+    /// A fact about each of its `hosts`.
+    pub const fn fact_on_hosts<T: Fact + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+        Self { on_hosts: true, ..Self::fact::<T>(name) }
+    }
+
+    /// Declares the output fields of an action that is not a fact.
     #[must_use]
-    pub const fn with_outputs(self, output: &'static [Output]) -> Self {
-        Self { output, ..self }
+    pub const fn with_outputs(self, fields: &'static [Output]) -> Self {
+        Self { output: OutputDeclaration::Listed(fields), ..self }
     }
 
     /// Allows it under `hold:`.

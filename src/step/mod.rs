@@ -11,6 +11,7 @@ pub mod condition;
 pub mod deferred;
 pub mod effects;
 pub mod explain;
+mod fact;
 pub mod kind;
 pub mod log_level;
 pub mod majority;
@@ -39,9 +40,10 @@ use crate::op::{Call, CallError, CallTarget, Observations, Reply};
 
 pub use deferred::Deferred;
 pub use effects::Effects;
+pub use fact::Fact;
 pub use kind::ActionKind;
 use majority::DataRisk;
-pub use output::{Output, OutputType, SUMMARY_KEY};
+pub use output::{Output, OutputDeclaration, OutputType, SUMMARY_KEY};
 
 /// The possible effect of a step on the cluster.
 #[derive(

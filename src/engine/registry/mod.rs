@@ -2,6 +2,7 @@
 
 mod actions;
 mod conditions;
+mod outputs;
 mod supplied;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use crate::step::{Action, Effects, Invocation, Risk};
 
 pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;
+pub use outputs::list_outputs;
 pub use supplied::add_supplied_parameters;
 
 pub fn action_kind(name: &str) -> Option<&'static ActionKind> {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::scope::Type;
 use super::shape::{describe_json_type, enum_values, is_duration, is_size};
 use crate::base::sort::StableSort;
-use crate::engine::registry::{ACTIONS, CONDITIONS};
+use crate::engine::registry::{ACTIONS, CONDITIONS, list_outputs};
 use crate::step::condition::kind::ConditionKind;
 use crate::step::kind::ActionKind;
 use crate::step::{Output, OutputType};
@@ -46,7 +46,7 @@ pub struct ParameterPage {
 pub struct OutputPage {
     pub name: &'static str,
     pub gives: &'static str,
-    pub doc: &'static str,
+    pub doc: String,
 }
 
 impl ReferencePage {
@@ -94,7 +94,7 @@ pub fn document_action(kind: &ActionKind) -> ReferencePage {
         on_hosts: kind.on_hosts,
         holds: kind.is_holdable,
         parameters: document_parameters((kind.schema)()),
-        output: kind.output.iter().map(document_output).collect(),
+        output: list_outputs(kind).iter().map(document_output).collect(),
     }
 }
 
@@ -117,7 +117,7 @@ fn document_output(field: &Output) -> OutputPage {
     } else {
         Type::from_output(field.value_type).description()
     };
-    OutputPage { name: field.name, gives, doc: field.doc }
+    OutputPage { name: field.name, gives, doc: field.doc.replace('\n', " ") }
 }
 
 pub(super) fn document_parameters(schema: Schema) -> Vec<ParameterPage> {

@@ -7,6 +7,7 @@ use crate::base::suggest::closest_match;
 use crate::engine::runbook::document::CheckedFile;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
+use crate::engine::registry::list_outputs;
 use crate::step::kind::ActionKind;
 
 /// The output of an earlier step.
@@ -253,11 +254,12 @@ pub(super) fn as_single_expression<'t>(text: &str, template: &'t Template) -> Op
 }
 
 fn resolve_output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<Type, ResolveError> {
-    let names: Vec<&str> = kind.output.iter().map(|output| output.name).collect();
+    let outputs = list_outputs(kind);
+    let names: Vec<&str> = outputs.iter().map(|output| output.name).collect();
     let [field, below @ ..] = rest else {
         return Err(ResolveError::new(format!("`{path}` names no field")).suggest("", &names));
     };
-    let Some(output) = kind.output.iter().find(|output| output.name == *field) else {
+    let Some(output) = outputs.iter().find(|output| output.name == *field) else {
         let message = if names.is_empty() {
             format!("`{}` has no output", kind.name)
         } else {
