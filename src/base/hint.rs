@@ -29,7 +29,7 @@ use super::sort::StableSort;
 /// | `.then(start)` | `Then run: etcdops start` on the next line |
 /// | `.or(recover)` | `or run: etcdops recover`, an alternative |
 /// | `+ start` | The command in the prose of the last line. It is never offered on its own. |
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Hint {
     /// Empty if the hint is only an alternative to whatever it is appended to.
     step: Vec<Line>,
@@ -37,7 +37,7 @@ pub struct Hint {
     alternatives: Vec<Alternative>,
 }
 
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Alternative {
     /// It gives something up, so it does not become the step just because the step is refused.
     needs_decision: bool,

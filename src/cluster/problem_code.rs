@@ -12,7 +12,7 @@ macro_rules! codes {
     ($($area:literal { $($variant:ident: $meaning:literal,)* })*) => {
         /// Identifies a kind of problem in output, in kebab case. Monitoring depends on these names, so a released code is
         /// never renamed.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
         #[serde(rename_all = "kebab-case")]
         pub enum Code {
             $($($variant,)*)*

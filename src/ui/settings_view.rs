@@ -1,5 +1,8 @@
 //! The effective settings of a cluster, for people and as JSON.
 
+use std::hash::Hash;
+
+use indexmap::IndexMap;
 use serde_json::{Value, json};
 
 use super::paint::Tone;
@@ -53,14 +56,12 @@ pub fn build_document(cluster: &str, settings: &[Effective], not_checked: &[(Str
     })
 }
 
-fn group_hosts_by<T: PartialEq>(setting: &Effective, key: impl Fn(&OnMember) -> Option<T>) -> Vec<(T, Vec<&str>)> {
-    let mut groups: Vec<(T, Vec<&str>)> = Vec::new();
+/// Leaves out the members for which `key` returns `None`.
+fn group_hosts_by<T: Hash + Eq>(setting: &Effective, key: impl Fn(&OnMember) -> Option<T>) -> IndexMap<T, Vec<&str>> {
+    let mut groups: IndexMap<T, Vec<&str>> = IndexMap::new();
     for member in &setting.members {
         let Some(key) = key(member) else { continue };
-        match groups.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, hosts)) => hosts.push(&member.host),
-            None => groups.push((key, vec![member.host.as_str()])),
-        }
+        groups.entry(key).or_default().push(&member.host);
     }
     groups
 }

@@ -59,7 +59,7 @@ pub const SUBCOMMANDS: [&str; 44] = [
 const PUNCTUATION: [char; 3] = ['.', ',', ':'];
 
 /// A suggested invocation of etcdops. Arguments are stored unquoted, and are quoted for a shell when displayed.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Command {
     /// They are added when the command is printed.

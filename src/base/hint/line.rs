@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Command;
 
 /// Prose, a command, or prose that leads up to a command.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Line {
     pub(super) prose: Vec<Part>,
@@ -17,7 +17,7 @@ pub(super) struct Line {
     pub(super) timing: Timing,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Part {
     Text(String),
@@ -25,7 +25,7 @@ pub(super) enum Part {
 }
 
 /// When the command of a line can pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Timing {
     #[default]

@@ -1,5 +1,6 @@
 //! One fact in which a host differs, in words, and how to put it back.
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -59,16 +60,15 @@ impl Reference {
 
 /// One paragraph for each difference. Hosts with the same difference share it.
 pub fn summarize<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> Vec<String> {
-    let mut groups: Vec<(&Difference, Vec<&str>)> = Vec::new();
+    let mut groups: IndexMap<String, (&Difference, Vec<&str>)> = IndexMap::new();
     for difference in differences {
-        match groups.iter_mut().find(|(first, _)| first.describe(&[]) == difference.describe(&[])) {
-            Some((_, hosts)) if hosts.contains(&difference.host.as_str()) => {}
-            Some((_, hosts)) => hosts.push(&difference.host),
-            None => groups.push((difference, vec![&difference.host])),
+        let (_, hosts) = groups.entry(difference.describe(&[])).or_insert((difference, Vec::new()));
+        if !hosts.contains(&difference.host.as_str()) {
+            hosts.push(&difference.host);
         }
     }
 
-    groups.into_iter().map(|(difference, hosts)| difference.describe(&hosts)).collect()
+    groups.into_values().map(|(difference, hosts)| difference.describe(&hosts)).collect()
 }
 
 impl Difference {

@@ -1,7 +1,7 @@
 //! What the next boot of a host would not bring back.
 
 /// Why a member that can restart would not survive a reboot of its host.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum BootFault {
     /// The unit of etcd, kubelet or the container engine does not start at boot.
     UnitDisabled(String),
@@ -11,7 +11,7 @@ pub enum BootFault {
     Storage { directory: String, mount_point: String, fault: StorageFault },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StorageFault {
     /// tmpfs, ramfs or a RAM disk.
     InMemory,

@@ -1,6 +1,7 @@
 //! Measured faults of a host that keep etcd from using its intact data, and their repair. `health`, the recovery planner
 //! and the checks of a plan all describe them with this module.
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 
 use super::clock::ClockState;
@@ -101,8 +102,11 @@ impl Repair {
 impl RepairAdvice {
     /// The advice for each distinct cause, in the order of the hosts.
     pub fn group(repairs: &[(&str, Repair)]) -> Vec<Self> {
-        let groups = group_by(repairs, |(_, repair)| repair.cause());
-        groups.into_iter().map(|(_, group)| Self::combine(&group)).collect()
+        let mut by_cause: IndexMap<String, Vec<(&str, Repair)>> = IndexMap::new();
+        for (host, repair) in repairs {
+            by_cause.entry(repair.cause()).or_default().push((*host, repair.clone()));
+        }
+        by_cause.into_values().map(|group| Self::combine(&group)).collect()
     }
 
     pub fn for_host(host: &str, repair: Repair) -> Self {
@@ -113,10 +117,12 @@ impl RepairAdvice {
     pub fn combine(repairs: &[(&str, Repair)]) -> Self {
         let hosts = list_hosts(repairs);
 
-        let mut facts = Vec::new();
-        for (fact, group) in group_by(repairs, |(_, repair)| repair.describe_fact()) {
-            facts.extend(fact.map(|fact| format!("On {}, {fact}.", and_list(&list_hosts(&group)))));
+        let mut by_fact: IndexMap<String, Vec<&str>> = IndexMap::new();
+        for (host, repair) in repairs {
+            let Some(fact) = repair.describe_fact() else { continue };
+            by_fact.entry(fact).or_default().push(host);
         }
+        let facts = by_fact.iter().map(|(fact, hosts)| format!("On {}, {fact}.", and_list(hosts))).collect();
 
         let mut volumes = Vec::new();
         for (host, repair) in repairs {
@@ -155,22 +161,14 @@ fn list_hosts<T>(entries: &[(&str, T)]) -> Vec<String> {
     entries.iter().map(|(host, _)| (*host).to_owned()).collect()
 }
 
-/// Keeps the order in which the keys first occur.
-fn group_by<T: Clone, K: PartialEq>(items: &[T], key_of: impl Fn(&T) -> K) -> Vec<(K, Vec<T>)> {
-    let mut groups: Vec<(K, Vec<T>)> = Vec::new();
-    for item in items {
-        let key = key_of(item);
-        match groups.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, group)) => group.push(item.clone()),
-            None => groups.push((key, vec![item.clone()])),
-        }
-    }
-    groups
-}
-
 fn suggest_freeing_space(volumes: &[(&str, &Volume)]) -> Hint {
+    let mut by_remedy: IndexMap<SpaceRemedy, Vec<(&str, &Volume)>> = IndexMap::new();
+    for &(host, volume) in volumes {
+        by_remedy.entry(volume.choose_remedy()).or_default().push((host, volume));
+    }
+
     let mut hint = Hint::default();
-    for (remedy, group) in group_by(volumes, |(_, volume)| volume.choose_remedy()) {
+    for (remedy, group) in by_remedy {
         let hosts = list_hosts(&group);
         let names = hosts.join(", ");
         let least = |size: fn(&Volume) -> u64| {
@@ -200,9 +198,13 @@ fn suggest_freeing_space(volumes: &[(&str, &Volume)]) -> Hint {
 
 /// The commands that delete what etcd has left on these volumes.
 pub fn suggest_deleting_leftovers(volumes: &[(&str, &Volume)]) -> Hint {
-    let groups = group_by(volumes, |(_, volume)| volume.format_leftover_removal());
-    let lines = groups.iter().map(|(command, group)| {
-        format!("Delete etcd's leftovers on {} with `{command}`", list_hosts(group).join(", "))
-    });
+    let mut by_command: IndexMap<String, Vec<&str>> = IndexMap::new();
+    for &(host, volume) in volumes {
+        by_command.entry(volume.format_leftover_removal()).or_default().push(host);
+    }
+
+    let lines = by_command
+        .iter()
+        .map(|(command, hosts)| format!("Delete etcd's leftovers on {} with `{command}`", hosts.join(", ")));
     lines.map(Hint::repair).collect()
 }

@@ -1,5 +1,7 @@
 //! The system tools that etcdops needs on a host. They are probed by their options, because distributions backport features.
 
+use indexmap::IndexMap;
+
 use crate::base::frame::Frame;
 use crate::base::quote::quote;
 
@@ -92,14 +94,12 @@ pub fn read_unmet(frame: &Frame) -> Vec<UnmetRequirement> {
 pub fn group_by_tool<'a>(
     found: impl IntoIterator<Item = (&'a str, &'a UnmetRequirement)>,
 ) -> Vec<(&'a UnmetRequirement, Vec<String>)> {
-    let mut groups: Vec<(&UnmetRequirement, Vec<String>)> = Vec::new();
+    let mut groups: IndexMap<&str, (&UnmetRequirement, Vec<String>)> = IndexMap::new();
     for (host, unmet) in found {
-        match groups.iter_mut().find(|(known, _)| known.requirement == unmet.requirement) {
-            Some((_, hosts)) => hosts.push(host.to_owned()),
-            None => groups.push((unmet, vec![host.to_owned()])),
-        }
+        let (_, hosts) = groups.entry(unmet.requirement.name).or_insert((unmet, Vec::new()));
+        hosts.push(host.to_owned());
     }
-    groups
+    groups.into_values().collect()
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub struct Volume {
 }
 
 /// The best way to get space on a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SpaceRemedy {
     DeleteLeftovers,
     ReleaseOldData,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -16,7 +17,7 @@ const BEFORE: i64 = 15;
 /// The old leader notices that it is alone only after the others have elected a new one.
 const AFTER: i64 = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum What {
     LeaderChange,
@@ -26,7 +27,7 @@ pub enum What {
 }
 
 /// JSON output has these names in kebab case, so a released reason is never renamed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
     Transfer,
@@ -173,17 +174,13 @@ fn since_it_led(member: &MemberSamples, at: Timestamp) -> impl Iterator<Item = &
 
 /// One sentence for each group of incidents with the same reason and member. `period`: as in `the last hour`.
 pub fn sentences(incidents: &[Incident], period: &str) -> Vec<String> {
-    let mut groups: Vec<(&Incident, Vec<Timestamp>)> = Vec::new();
+    let mut groups: IndexMap<_, (&Incident, Vec<Timestamp>)> = IndexMap::new();
     for incident in incidents {
-        let is_same = |first: &Incident| {
-            (first.what, first.reason, &first.member) == (incident.what, incident.reason, &incident.member)
-        };
-        match groups.iter_mut().find(|(first, _)| is_same(first)) {
-            Some((_, times)) => times.push(incident.at),
-            None => groups.push((incident, vec![incident.at])),
-        }
+        let key = (incident.what, incident.reason, &incident.member);
+        let (_, times) = groups.entry(key).or_insert((incident, Vec::new()));
+        times.push(incident.at);
     }
-    groups.iter().map(|(first, times)| sentence(first, times, period)).collect()
+    groups.values().map(|(first, times)| sentence(first, times, period)).collect()
 }
 
 fn sentence(incident: &Incident, times: &[Timestamp], period: &str) -> String {

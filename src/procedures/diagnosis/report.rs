@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
@@ -193,20 +194,18 @@ fn prevention(samples: &Samples, incident: &Incident) -> Option<Hint> {
 }
 
 fn gaps(samples: &Samples) -> Vec<Gap> {
-    let mut gaps: Vec<Gap> = Vec::new();
+    let mut gaps: IndexMap<(&String, Vec<Source>), Vec<String>> = IndexMap::new();
     for member in &samples.members {
         let mut by_reason: BTreeMap<&String, Vec<Source>> = BTreeMap::new();
         for (source, reason) in &member.gaps {
             by_reason.entry(reason).or_default().push(*source);
         }
         for (reason, sources) in by_reason {
-            match gaps.iter_mut().find(|gap| gap.sources == sources && gap.reason == *reason) {
-                Some(gap) => gap.members.push(member.name.clone()),
-                None => gaps.push(Gap { sources, members: vec![member.name.clone()], reason: reason.clone() }),
-            }
+            gaps.entry((reason, sources)).or_default().push(member.name.clone());
         }
     }
-    gaps
+
+    gaps.into_iter().map(|((reason, sources), members)| Gap { sources, members, reason: reason.clone() }).collect()
 }
 
 impl Gap {

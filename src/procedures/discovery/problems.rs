@@ -1,5 +1,7 @@
 //! SSH and sudo failures, reported once for all hosts that share them.
 
+use indexmap::IndexMap;
+
 use super::hosts::FoundHost;
 use crate::op::CallError;
 
@@ -31,15 +33,13 @@ pub(crate) fn of_sudo(found: &[FoundHost]) -> Vec<SharedFailure<'_>> {
 }
 
 fn grouped<'a>(errors: impl Iterator<Item = (&'a str, &'a CallError)>, is_sudo: bool) -> Vec<SharedFailure<'a>> {
-    let mut groups: Vec<SharedFailure<'a>> = Vec::new();
+    let mut groups = IndexMap::new();
     for (host, error) in errors {
-        let is_same = |other: &CallError| other.fault == error.fault && common_words(other) == common_words(error);
-        match groups.iter_mut().find(|group| is_same(group.error)) {
-            Some(group) => group.hosts.push(host),
-            None => groups.push(SharedFailure { hosts: vec![host], error, is_sudo }),
-        }
+        let cause = (error.fault, common_words(error));
+        let group = groups.entry(cause).or_insert(SharedFailure { hosts: Vec::new(), error, is_sudo });
+        group.hosts.push(host);
     }
-    groups
+    groups.into_values().collect()
 }
 
 /// The words of a message, without the host's name, addresses and ports.

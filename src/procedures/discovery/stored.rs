@@ -3,6 +3,8 @@
 //! A member that responds is preferred, then the newest data directory, which has membership changes that initial-
 //! cluster lacks, then initial-cluster or the SRV records.
 
+use indexmap::IndexMap;
+
 use super::access::urls_in;
 use super::draft::ClusterDraft;
 use super::hosts::{self, FoundHost};
@@ -167,23 +169,21 @@ fn format_targets(targets: &[String], is_https: bool) -> String {
 
 /// The IDs are placeholders that only tell the members apart.
 fn parse_initial_cluster(list: &str) -> Vec<Member> {
-    let mut members: Vec<Member> = Vec::new();
+    let mut members: IndexMap<&str, Member> = IndexMap::new();
     for (entry, id) in list.split(',').zip(1..) {
         let Some((name, url)) = entry.trim().split_once('=') else { continue };
         let Some(url) = parse_url(url).map(|at| at.url()) else { continue };
 
-        match members.iter_mut().find(|member| member.name == name) {
-            Some(member) => member.peer_urls.push(url),
-            None => members.push(Member {
-                id: Id(id),
-                name: name.to_owned(),
-                peer_urls: vec![url],
-                client_urls: Vec::new(),
-                learner: false,
-            }),
-        }
+        let member = members.entry(name).or_insert_with(|| Member {
+            id: Id(id),
+            name: name.to_owned(),
+            peer_urls: Vec::new(),
+            client_urls: Vec::new(),
+            learner: false,
+        });
+        member.peer_urls.push(url);
     }
-    members
+    members.into_values().collect()
 }
 
 impl StoredMembers {

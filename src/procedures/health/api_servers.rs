@@ -1,5 +1,7 @@
 //! Finds Kubernetes API servers whose `--etcd-servers` lists former members.
 
+use indexmap::IndexMap;
+
 use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
@@ -22,7 +24,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, observations: 
     let lists: Vec<EndpointList> = lists.filter(|list| list.is_of_cluster || list.is_wholly_stale()).collect();
 
     let mut results = Vec::new();
-    let mut groups: Vec<Vec<&EndpointList>> = Vec::new();
+    let mut groups: IndexMap<_, Vec<&EndpointList>> = IndexMap::new();
     for list in &lists {
         if !list.untested_urls().is_empty() {
             let reason = format!("cannot test {} of --etcd-servers", and_list(&list.untested_urls()));
@@ -33,23 +35,15 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, observations: 
             continue;
         }
 
-        match groups.iter_mut().find(|group| has_same_problem(group[0], list)) {
-            Some(group) => group.push(list),
-            None => groups.push(vec![list]),
-        }
+        let problem = (list.stale_urls(), list.is_wholly_stale(), list.is_of_cluster);
+        groups.entry(problem).or_default().push(list);
     }
 
-    for group in groups {
+    for group in groups.into_values() {
         let hosts = group.iter().map(|list| list.host.clone()).collect();
         results.push(CheckResult::failed(hosts, describe_problem(&group, cluster, &model)));
     }
     results
-}
-
-fn has_same_problem(one: &EndpointList, other: &EndpointList) -> bool {
-    one.stale_urls() == other.stale_urls()
-        && one.is_wholly_stale() == other.is_wholly_stale()
-        && one.is_of_cluster == other.is_of_cluster
 }
 
 /// `lists` have the same problem, and there is at least one.

@@ -1,5 +1,7 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
+use indexmap::IndexMap;
+
 use super::examine::HostResponse;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
@@ -40,27 +42,23 @@ pub fn from_responses(responses: &[HostResponse]) -> Vec<HostLeftovers> {
 
 /// The markers of runs, each with the hosts that have it.
 pub fn markers(found: &[HostLeftovers]) -> Vec<(&Marker, Vec<&str>)> {
-    let mut all: Vec<(&Marker, Vec<&str>)> = Vec::new();
+    let mut by_run: IndexMap<&RunId, (&Marker, Vec<&str>)> = IndexMap::new();
     for (host, left) in found {
         let Some(marker) = left.as_ref().ok().and_then(|left| left.marker.as_ref()) else { continue };
-        match all.iter_mut().find(|(known, _)| known.run == marker.run) {
-            Some((_, hosts)) => hosts.push(host),
-            None => all.push((marker, vec![host])),
-        }
+        let (_, hosts) = by_run.entry(&marker.run).or_insert((marker, Vec::new()));
+        hosts.push(host);
     }
-    all
+    by_run.into_values().collect()
 }
 
-/// Notes for the operator about everything but markers: the same leftover on several hosts is shown once. `commands`: what brings a run with
-/// a marker to its end.
+/// One problem for each leftover other than a marker. Hosts with the same leftover share a problem.
+///
+/// `commands` returns the advice for finishing a run whose marker is on the host.
 pub fn problems(found: &[HostLeftovers], commands: &dyn Fn(&RunId) -> Hint) -> Vec<Problem> {
-    let mut all: Vec<(Leftover, Vec<&str>)> = Vec::new();
+    let mut all: IndexMap<Leftover, Vec<&str>> = IndexMap::new();
     for (host, left) in found {
         for leftover in left.iter().flat_map(|left| on_host(left, commands)) {
-            match all.iter_mut().find(|(known, _)| *known == leftover) {
-                Some((_, hosts)) => hosts.push(host),
-                None => all.push((leftover, vec![host])),
-            }
+            all.entry(leftover).or_default().push(host);
         }
     }
     all.into_iter().map(|(leftover, hosts)| leftover.problem(&hosts)).collect()
@@ -72,7 +70,7 @@ const ONE: &str = "{host}";
 const ALL: &str = "{hosts}";
 
 /// Describes a leftover without naming its host, so that identical leftovers can be grouped.
-#[derive(PartialEq)]
+#[derive(PartialEq, Eq, Hash)]
 struct Leftover {
     code: Code,
     text: String,

@@ -1,5 +1,7 @@
 //! Checks that each member would come back with its data after a reboot of its host.
 
+use indexmap::IndexMap;
+
 use super::next_start::UnitOnHost;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
@@ -15,16 +17,13 @@ const READY_SECONDS: u64 = 20;
 
 /// Hosts with the same fault share a problem.
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
-    let mut shared: Vec<(&BootFault, Vec<String>)> = Vec::new();
+    let mut shared: IndexMap<&BootFault, Vec<String>> = IndexMap::new();
     for (host, service) in units.iter().filter(|(host, _)| !observed.is_new_on(host)) {
         // A stopped member may be disabled on purpose, and a masked or deleted unit has a problem of its own.
         let should_start = service.is_active() && service.start_environment.needs.unit.is_none();
         let matters = |fault: &&BootFault| should_start || matches!(fault, BootFault::Storage { .. });
         for fault in service.boot_faults.iter().filter(matters) {
-            match shared.iter_mut().find(|(known, _)| *known == fault) {
-                Some((_, hosts)) => hosts.push(host.clone()),
-                None => shared.push((fault, vec![host.clone()])),
-            }
+            shared.entry(fault).or_default().push(host.clone());
         }
     }
     let faults = shared

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use indexmap::IndexMap;
+
 use super::problems::groups::without_details;
 use super::{next_boot, settings_drift};
 use crate::base::duration::Span;
@@ -95,7 +97,7 @@ fn unread(service: &ServiceState) -> Option<Gap> {
 
 /// What the next start on each host means for one check. Hosts with the same fault share a problem.
 pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
-    let mut shared: Vec<SharedFault<'_>> = Vec::new();
+    let mut shared: IndexMap<(String, String), SharedFault<'_>> = IndexMap::new();
     let mut others = Vec::new();
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
@@ -113,11 +115,9 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
         let alone = service.next_start(&alone).faults;
         for (fault, alone) in faults.zip(alone).filter(|(fault, _)| matters(fault)) {
             let shared_text = without_details(&alone.to_string());
-            match shared.iter_mut().find(|known| known.shared_text == shared_text && known.fault.remedy == fault.remedy)
-            {
-                Some(known) => known.hosts.push(host),
-                None => shared.push(SharedFault { hosts: vec![host], fault, shared_text }),
-            }
+            let key = (shared_text.clone(), fault.remedy.clone());
+            let group = shared.entry(key).or_insert(SharedFault { hosts: Vec::new(), fault, shared_text });
+            group.hosts.push(host);
         }
 
         let gap = service.start_environment.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
@@ -129,7 +129,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
         let hosts = shared.hosts.iter().map(|host| (*host).to_owned()).collect();
         CheckResult { check, hosts, outcome: Outcome::Failed(shared.problem()) }
     };
-    shared.into_iter().map(failed).chain(others).collect()
+    shared.into_values().map(failed).chain(others).collect()
 }
 
 /// A member that does not listen at the port that the others connect to. It still connects to them, so the cluster looks healthy.

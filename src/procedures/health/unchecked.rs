@@ -1,5 +1,7 @@
 //! Describes the checks that did not run.
 
+use indexmap::IndexMap;
+
 use super::verdict::{ClusterVerdict, Health};
 use crate::base::humanize::and_list;
 use crate::cluster::observed::{MemberHealth, Observed};
@@ -34,27 +36,24 @@ pub fn failure_phrases(health: &Health, observed: &Observed) -> Vec<String> {
     grouped(health, observed, |gap| matches!(gap, Gap::Failed(_)))
 }
 
-/// Checks that did not run on the same hosts for the same reason.
+/// The hosts on which checks did not run, and why. Checks with the same hosts and reason share a phrase.
+#[derive(PartialEq, Eq, Hash)]
 struct Group<'a> {
     reason: &'a str,
     hosts: Vec<&'a str>,
-    checks: Vec<Check>,
 }
 
 fn grouped(health: &Health, observed: &Observed, is_wanted: impl Fn(&Gap) -> bool) -> Vec<String> {
-    let mut groups: Vec<Group<'_>> = Vec::new();
+    let mut groups: IndexMap<Group<'_>, Vec<Check>> = IndexMap::new();
     for result in &health.report.results {
         let Outcome::NotChecked(gap) = &result.outcome else { continue };
         if !is_wanted(gap) {
             continue;
         }
         let Some(hosts) = unexplained_hosts(health, observed, result) else { continue };
-        match groups.iter_mut().find(|group| group.reason == gap.reason() && group.hosts == hosts) {
-            Some(group) => group.checks.push(result.check),
-            None => groups.push(Group { reason: gap.reason(), hosts, checks: vec![result.check] }),
-        }
+        groups.entry(Group { reason: gap.reason(), hosts }).or_default().push(result.check);
     }
-    groups.iter().map(Group::phrase).collect()
+    groups.iter().map(|(group, checks)| group.phrase(checks)).collect()
 }
 
 /// The hosts of a gap, without those whose problem explains it. `None`: problems explain the whole gap.
@@ -77,12 +76,12 @@ fn unexplained_hosts<'a>(health: &Health, observed: &Observed, result: &'a Check
 }
 
 impl Group<'_> {
-    fn phrase(&self) -> String {
+    fn phrase(&self, checks: &[Check]) -> String {
         let reason = self.reason.trim_end_matches('.');
-        if self.hosts.is_empty() && ON_HOSTS.iter().all(|check| self.checks.contains(check)) {
+        if self.hosts.is_empty() && ON_HOSTS.iter().all(|check| checks.contains(check)) {
             return format!("hosts and peer connections ({reason})");
         }
-        let subjects: Vec<&str> = self.checks.iter().map(|check| check.subject()).collect();
+        let subjects: Vec<&str> = checks.iter().map(|check| check.subject()).collect();
         let of = if self.hosts.is_empty() { String::new() } else { format!(" of {}", and_list(&self.hosts)) };
         format!("{}{of} ({reason})", and_list(&subjects))
     }

@@ -1,5 +1,7 @@
 //! Compares the `--etcd-servers` of an API server with the members. kube-apiserver never updates that list itself.
 
+use indexmap::IndexMap;
+
 use super::{find_backend, peek_service};
 use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
@@ -130,15 +132,12 @@ impl FlagEdit {
 
 /// The edits that point these API servers at these members. Hosts that need the same edit share one.
 pub fn list_edits(lists: &[&EndpointList], cluster: &ClusterConfig, members: &[&ModelMember]) -> Vec<FlagEdit> {
-    let mut edits: Vec<FlagEdit> = Vec::new();
+    let mut edits: IndexMap<(String, String), Vec<String>> = IndexMap::new();
     for list in lists {
         let flag = list.format_flag(cluster, members);
-        match edits.iter_mut().find(|edit| edit.manifest == list.manifest && edit.flag == flag) {
-            Some(edit) => edit.hosts.push(list.host.clone()),
-            None => edits.push(FlagEdit { hosts: vec![list.host.clone()], manifest: list.manifest.clone(), flag }),
-        }
+        edits.entry((list.manifest.clone(), flag)).or_default().push(list.host.clone());
     }
-    edits
+    edits.into_iter().map(|((manifest, flag), hosts)| FlagEdit { hosts, manifest, flag }).collect()
 }
 
 /// Like [`list_edits`], as a hint.

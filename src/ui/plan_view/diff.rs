@@ -1,5 +1,7 @@
 //! The lines of `plan.diff`.
 
+use indexmap::IndexMap;
+
 use super::View;
 use crate::base::humanize::and_list;
 use crate::engine::plan::types::Plan;
@@ -32,39 +34,38 @@ fn render_lines(lines: &[String], view: &View<'_>) -> String {
     lines.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// A heading that one or more hosts share, as in `TLS settings on HOSTS, to match etcd-1`.
-struct SharedHeading<'a> {
+/// A heading that names a host, as in `TLS settings on HOST, to match etcd-1`.
+struct HostHeading<'a> {
     before: &'a str,
-    hosts: Vec<&'a str>,
+    host: &'a str,
     after: &'a str,
 }
 
-impl<'a> SharedHeading<'a> {
+impl<'a> HostHeading<'a> {
     fn parse(heading: &'a str, hosts: &[&str]) -> Option<Self> {
         let (before, rest) = heading.split_once(" on ")?;
         let (host, after) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
-        hosts.contains(&host).then(|| Self { before, hosts: vec![host], after })
+        hosts.contains(&host).then_some(Self { before, host, after })
     }
 }
 
 /// Replaces the blocks about single hosts with their headings, and names each heading once. Other blocks stay.
 fn fold_host_blocks(lines: &[String], hosts: &[&str]) -> Vec<String> {
     let mut kept = Vec::new();
-    let mut headings: Vec<SharedHeading<'_>> = Vec::new();
+    let mut headings: IndexMap<(&str, &str), Vec<&str>> = IndexMap::new();
     for block in lines.chunk_by(|_, next| next.starts_with(['+', '-'])) {
-        let Some(heading) = SharedHeading::parse(&block[0], hosts) else {
+        let Some(heading) = HostHeading::parse(&block[0], hosts) else {
             kept.extend_from_slice(block);
             continue;
         };
 
-        match headings.iter_mut().find(|known| (known.before, known.after) == (heading.before, heading.after)) {
-            Some(known) if known.hosts.contains(&heading.hosts[0]) => {}
-            Some(known) => known.hosts.extend(heading.hosts),
-            None => headings.push(heading),
+        let named = headings.entry((heading.before, heading.after)).or_default();
+        if !named.contains(&heading.host) {
+            named.push(heading.host);
         }
     }
 
-    for SharedHeading { before, hosts, after } in &headings {
+    for ((before, after), hosts) in &headings {
         kept.push(format!("{before} on {}{after}", and_list(hosts)));
     }
     if !headings.is_empty() {

@@ -1,5 +1,7 @@
 //! The scripts of a plan that is not built in. Neither a title nor a declared risk hides one.
 
+use indexmap::IndexMap;
+
 use super::View;
 use super::outline::Outline;
 use crate::engine::plan::impact::PendingStep;
@@ -21,11 +23,11 @@ struct CallScript {
     script: String,
 }
 
-/// One script, with every host that runs it in the same numbered step.
-struct Listing<'p> {
+/// A script of a numbered step. It is shown once, however many hosts run it.
+#[derive(PartialEq, Eq, Hash)]
+struct Listing {
     number: usize,
     role: &'static str,
-    hosts: Vec<&'p str>,
     script: String,
 }
 
@@ -41,7 +43,7 @@ pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], outline: &Outline
         blocks.push(planning);
     }
 
-    for Listing { number, role, hosts, script } in list_scripts(pending, outline) {
+    for (Listing { number, role, script }, hosts) in list_scripts(pending, outline) {
         let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
         blocks.push(render_script(&format!("Step {number} runs {role}{place}:"), &script, MAX_LINES, view));
     }
@@ -67,19 +69,21 @@ pub(super) fn render_planning(plan: &Plan, view: &View<'_>) -> String {
     blocks.collect::<Vec<_>>().join("\n")
 }
 
-fn list_scripts<'p>(pending: &[PendingStep<'p>], outline: &Outline) -> Vec<Listing<'p>> {
-    let mut listings: Vec<Listing<'p>> = Vec::new();
+/// Each script with the hosts that run it, in the order of the plan.
+fn list_scripts<'p>(pending: &[PendingStep<'p>], outline: &Outline) -> IndexMap<Listing, Vec<&'p str>> {
+    let mut listings: IndexMap<Listing, Vec<&'p str>> = IndexMap::new();
     for (index, step) in pending {
         let number = outline.number_of(*index);
         for call in &step.calls {
             for CallScript { role, script } in list_call_scripts(call, step.risk) {
-                let is_same =
-                    |known: &&mut Listing<'_>| (known.number, known.role) == (number, role) && known.script == script;
+                let hosts = listings.entry(Listing { number, role, script }).or_default();
+
                 // A check can name a host of its own.
-                let host = call.host.as_deref().filter(|_| role != CHECK);
-                match listings.iter_mut().find(is_same) {
-                    Some(known) => known.hosts.extend(host.filter(|host| !known.hosts.contains(host))),
-                    None => listings.push(Listing { number, role, hosts: Vec::from_iter(host), script }),
+                if role != CHECK
+                    && let Some(host) = call.host.as_deref()
+                    && !hosts.contains(&host)
+                {
+                    hosts.push(host);
                 }
             }
         }

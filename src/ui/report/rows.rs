@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 
 use crate::base::sort::CollectMap;
@@ -76,7 +77,7 @@ pub(super) fn list_calls(stored: &StoredRun) -> Vec<CallRow> {
 
     let step_numbers: BTreeMap<&str, usize> =
         plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect_map();
-    let mut found: Vec<CallRow> = Vec::new();
+    let mut found: IndexMap<(usize, Option<&str>), CallRow> = IndexMap::new();
     let mut step_began = first.at;
     for event in &stored.events {
         if matches!(event.kind, EventKind::StepStarted { .. }) {
@@ -89,23 +90,18 @@ pub(super) fn list_calls(stored: &StoredRun) -> Vec<CallRow> {
             continue;
         };
 
-        let known = found.iter().position(|call| call.number == number && call.host == *host);
-        let index = known.unwrap_or_else(|| {
-            found.push(CallRow {
-                number,
-                description: plan.replace_member_ids(&describe_step(plan, &plan.steps[number - 1])),
-                host: host.clone(),
-                attempts: 0,
-                // Calls that change nothing have no record of their start.
-                began: if matches!(event.kind, EventKind::CallStarted { .. }) { event.at } else { step_began },
-                took: Duration::ZERO,
-                end: None,
-                bar: TimelineBar::default(),
-            });
-            found.len() - 1
+        let call = found.entry((number, host.as_deref())).or_insert_with(|| CallRow {
+            number,
+            description: plan.replace_member_ids(&describe_step(plan, &plan.steps[number - 1])),
+            host: host.clone(),
+            attempts: 0,
+            // Calls that change nothing have no record of their start.
+            began: if matches!(event.kind, EventKind::CallStarted { .. }) { event.at } else { step_began },
+            took: Duration::ZERO,
+            end: None,
+            bar: TimelineBar::default(),
         });
 
-        let call = &mut found[index];
         match &event.kind {
             EventKind::CallStarted { .. } => {
                 call.attempts += 1;
@@ -118,13 +114,13 @@ pub(super) fn list_calls(stored: &StoredRun) -> Vec<CallRow> {
     }
 
     let whole = time_between(first.at, last.at).as_secs_f64().max(0.001);
-    for call in &mut found {
+    for call in found.values_mut() {
         let offset = (time_between(first.at, call.began).as_secs_f64() / whole * 100.0).min(99.5);
         // Short calls stay visible.
         let width = (call.took.as_secs_f64() / whole * 100.0).max(0.5);
         call.bar = TimelineBar { offset, width: width.min(100.0 - offset) };
     }
-    found
+    found.into_values().collect()
 }
 
 fn time_between(begin: Timestamp, end: Timestamp) -> Duration {

@@ -3,6 +3,8 @@
 //! A check that protects data or quorum refuses the plan itself. Other readers may do without an answer, and the
 //! operator is told so here.
 
+use indexmap::IndexMap;
+
 use super::Builder;
 use super::facts::connection_test_hint;
 use crate::cluster::observed::FailedQuery;
@@ -113,13 +115,16 @@ impl Builder<'_> {
 
 /// Makes one entry of the queries that failed in the same way on several hosts.
 fn merge_targets(failures: Vec<FailedQuery>) -> Vec<FailedQuery> {
-    let mut merged: Vec<FailedQuery> = Vec::new();
-    for failed in failures {
-        match merged.iter_mut().find(|known| known.operation == failed.operation && known.message == failed.message) {
-            Some(known) if known.target.split(", ").any(|target| target == failed.target) => {}
-            Some(known) => known.target = format!("{}, {}", known.target, failed.target),
-            None => merged.push(failed),
+    let mut groups: IndexMap<(String, String), Vec<String>> = IndexMap::new();
+    for FailedQuery { operation, target, message } in failures {
+        let targets = groups.entry((operation, message)).or_default();
+        if !targets.contains(&target) {
+            targets.push(target);
         }
     }
-    merged
+
+    groups
+        .into_iter()
+        .map(|((operation, message), targets)| FailedQuery { operation, target: targets.join(", "), message })
+        .collect()
 }

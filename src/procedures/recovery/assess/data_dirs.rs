@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use indexmap::IndexMap;
+
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::member_hosts::{IdSource, MemberHosts, Sighting};
@@ -192,16 +194,12 @@ impl<'a> DataDirs<'a> {
 
     /// The clusters that have intact data directories of voters. After an earlier recovery there may be two.
     pub(super) fn clusters(&self) -> Vec<ClusterDataDirs> {
-        let mut found: Vec<ClusterDataDirs> = Vec::new();
+        let mut found: IndexMap<Id, Vec<String>> = IndexMap::new();
         for (host, data_dir) in self.read.iter().filter(|(_, data_dir)| data_dir.is_intact_voter()) {
             let Some(id) = data_dir.cluster else { continue };
-            let host = (*host).to_owned();
-            match found.iter_mut().find(|known| known.id == id) {
-                Some(known) => known.hosts.push(host),
-                None => found.push(ClusterDataDirs { id, hosts: vec![host] }),
-            }
+            found.entry(id).or_default().push((*host).to_owned());
         }
-        found
+        found.into_iter().map(|(id, hosts)| ClusterDataDirs { id, hosts }).collect()
     }
 
     fn may_choose(&self, data_dir: &DataDirState) -> bool {

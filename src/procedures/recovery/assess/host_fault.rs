@@ -1,5 +1,7 @@
 //! A reason why etcd cannot run on a host, whatever data it has.
 
+use indexmap::IndexMap;
+
 use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::version::Version;
@@ -18,7 +20,7 @@ pub struct TestedLink {
 }
 
 /// How a fault is known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Basis {
     /// The last start has failed. The cause may have been repaired since.
     Log,
@@ -97,16 +99,12 @@ impl HostFault {
 
     /// For display. Faults with the same cause and cure become one, whose `host` lists all their hosts.
     pub fn merge<'f>(faults: impl IntoIterator<Item = &'f Self>) -> Vec<Self> {
-        let mut groups: Vec<(&Self, Vec<&str>)> = Vec::new();
+        let mut groups: IndexMap<_, (&Self, Vec<&str>)> = IndexMap::new();
         for fault in faults {
-            let is_same =
-                |first: &Self| (first.basis, &first.cause, &first.cure) == (fault.basis, &fault.cause, &fault.cure);
-            match groups.iter_mut().find(|(first, _)| is_same(first)) {
-                Some((_, hosts)) => hosts.push(&fault.host),
-                None => groups.push((fault, vec![&fault.host])),
-            }
+            let (_, hosts) = groups.entry((fault.basis, &fault.cause, &fault.cure)).or_insert((fault, Vec::new()));
+            hosts.push(&fault.host);
         }
-        groups.into_iter().map(|(first, hosts)| Self { host: and_list(&hosts), ..first.clone() }).collect()
+        groups.into_values().map(|(first, hosts)| Self { host: and_list(&hosts), ..first.clone() }).collect()
     }
 
     /// The hosts without which all of these connections work.

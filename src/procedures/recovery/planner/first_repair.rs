@@ -1,5 +1,7 @@
 //! Finds the repair by hand that comes before every recovery, because it loses nothing.
 
+use indexmap::IndexMap;
+
 use super::next_step::{is_member_command, opens_menu, replace_commands};
 use super::states::{MemberCondition, Process, Role, Service, Situation};
 use super::{HostFault, Planner};
@@ -74,15 +76,13 @@ impl FirstRepair {
     }
 }
 
+/// Groups the faults that have the same cause and the same repair.
 fn group_faults<'f>(faults: &[&'f HostFault]) -> Vec<Vec<&'f HostFault>> {
-    let mut groups: Vec<Vec<&HostFault>> = Vec::new();
-    for fault in faults {
-        match groups.iter_mut().find(|group| group[0].cause == fault.cause && group[0].repair == fault.repair) {
-            Some(group) => group.push(fault),
-            None => groups.push(vec![fault]),
-        }
+    let mut groups: IndexMap<(&str, &Hint), Vec<&HostFault>> = IndexMap::new();
+    for &fault in faults {
+        groups.entry((fault.cause.as_str(), &fault.repair)).or_default().push(fault);
     }
-    groups
+    groups.into_values().collect()
 }
 
 fn drop_command(line: Hint, command: &Command) -> Option<Hint> {
