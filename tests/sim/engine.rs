@@ -5,6 +5,7 @@ mod corrupt_alarm;
 mod custom_runbooks;
 mod debug_log;
 mod defrag;
+mod enable_tls;
 mod fault_injection;
 mod fresh_host;
 mod futile_waits;

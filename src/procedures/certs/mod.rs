@@ -11,6 +11,7 @@ pub mod checks;
 pub mod enable;
 pub mod expiry;
 mod inherit;
+mod key_pair;
 pub(crate) mod key_places;
 pub mod listing;
 mod renewal;

@@ -97,6 +97,23 @@ fn a_join_is_resumed_after_a_kill_at_each_step_of_the_setup() {
 }
 
 #[test]
+fn a_join_is_resumed_between_the_key_and_the_certificate() {
+    let (world, cluster) = secure_cluster("");
+    let plan = plan_join(&world, &cluster).unwrap_or_else(|refusals| panic!("{refusals:#?}"));
+    let is_start =
+        |kind: &EventKind| matches!(kind, EventKind::StepStarted { step, .. } if step.contains("/certificates["));
+    let journal = killed_behind(&world, &plan, is_start);
+
+    // The simulated host writes both files at once.
+    assert_eq!(world.read_file("etcd-4", CERT), None);
+    world.write_file("etcd-4", KEY, "the key of the interrupted call");
+
+    let ending = carried_out(&world, &plan, &journal).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
+    assert!(world.read_file("etcd-4", KEY).unwrap().contains("PRIVATE KEY"));
+}
+
+#[test]
 fn existing_files_are_used_or_refused_but_never_overwritten() {
     let (world, cluster) = secure_cluster("");
     world.write_file("etcd-4", KEY, "a private key");

@@ -12,6 +12,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::op::host::sample::HostSample;
 use crate::op::host::{PemFiles, Renewed};
 use crate::op::{self, CallError, Observations};
+use crate::procedures::certs::key_pair::{KeyPairState, classify_key_pair};
 use crate::procedures::certs::steps::certificates_make::{NewKeyPair, list_cluster_names};
 use crate::procedures::certs::steps::tls_compare::TlsCompare;
 use crate::step::{NotDone, StepContext};
@@ -79,6 +80,7 @@ impl FilePlanner<'_> {
         decode_pem(&self.request.ca).iter().any(|ca| trusted.contains(ca))
     }
 
+    /// Plans a new key pair, or a renewal that adds the names which the existing certificate lacks.
     fn plan_certificate(
         &self,
         member: &TlsMember<'_>,
@@ -90,50 +92,41 @@ impl FilePlanner<'_> {
         let cert = member.path_for(flag);
         let key = member.path_for(&flag.replace("cert-file", "key-file"));
 
-        let Some(pem) = found.get(&cert) else {
-            check_creatable(member, flag, &cert)?;
-            self.check_key_readable(member)?;
-            // A run that was interrupted between the key and the certificate has written the CA first.
-            let has_our_ca = found.get(&member.path_for("peer-trusted-ca-file")).is_some_and(|ca| self.contains_ca(ca));
-            if found.get(&key).is_some() && !has_our_ca {
-                return Err(refuse_unusable(member, &format!("{key} exists without its certificate")));
+        match found.get(&cert) {
+            Some(pem) => self.check_issuer(member, &cert, pem)?,
+            None => {
+                check_creatable(member, flag, &cert)?;
+                self.check_key_readable(member)?;
             }
-            let names = self.list_new_names(member).into_iter().collect();
-            conversion.certificates.insert(host.clone(), NewKeyPair { cert, key, common_name: None, names });
-            return Ok(());
-        };
-
-        let Some(certificate) = Certificate::first_from_pem(pem) else {
-            return Err(refuse_unusable(member, &format!("{cert} contains no certificate")));
-        };
-        if !decode_pem(&self.request.ca).iter().any(|ca| chains_to(pem, ca, &[])) {
-            return Err(refuse_other_ca(member, &format!("{cert} was issued by another CA ({})", certificate.issuer)));
-        }
-        if found.get(&key).is_none() {
-            return Err(refuse_unusable(member, &format!("{cert} exists without its key {key}")));
-        }
-        if let Some(error) = certificate.validity_error(found.now) {
-            return Err(refuse_unusable(member, &format!("{cert} {error}")));
         }
 
-        let mut names = self.list_required_names(member, flag);
-        names.retain(|name| !certificate.has_name(name));
-        if !names.is_empty() {
-            let renewals = conversion.renewals.entry(host.clone()).or_default();
-            match renewals.iter_mut().find(|known| known.path == cert) {
-                Some(known) => {
-                    names.retain(|name| !known.names.contains(name));
-                    known.names.extend(names);
+        match classify_key_pair(found, &cert, &key) {
+            KeyPairState::Absent => {
+                let names = self.list_new_names(member).into_iter().collect();
+                conversion.certificates.insert(host.clone(), NewKeyPair { cert, key, common_name: None, names });
+                Ok(())
+            }
+            KeyPairState::KeyOnly => Err(refuse_unusable(member, &format!("{key} exists without its certificate"))),
+            KeyPairState::Unusable { reason } => Err(refuse_unusable(member, &reason)),
+            KeyPairState::Complete { certificate, .. } => {
+                let required = self.list_required_names(member, flag);
+                let names: Vec<String> = required.into_iter().filter(|name| !certificate.has_name(name)).collect();
+                if !names.is_empty() {
+                    let renewal = Renewed { path: cert, fingerprint: certificate.fingerprint, key: Some(key), names };
+                    add_renewal(conversion.renewals.entry(host.clone()).or_default(), renewal);
                 }
-                None => renewals.push(Renewed {
-                    path: cert,
-                    fingerprint: certificate.fingerprint,
-                    key: Some(key),
-                    names: names.into_iter().collect(),
-                }),
+                Ok(())
             }
         }
-        Ok(())
+    }
+
+    /// Refuses a certificate of another CA. This comes before its other faults, because `--ca` is probably wrong.
+    fn check_issuer(&self, member: &TlsMember<'_>, path: &str, pem: &str) -> Result<(), NotDone> {
+        let Some(certificate) = Certificate::first_from_pem(pem) else { return Ok(()) };
+        if decode_pem(&self.request.ca).iter().any(|ca| chains_to(pem, ca, &[])) {
+            return Ok(());
+        }
+        Err(refuse_other_ca(member, &format!("{path} was issued by another CA ({})", certificate.issuer)))
     }
 
     /// A new key belongs to the user of the unit, which says nothing about the user in a container.
@@ -204,6 +197,16 @@ impl FilePlanner<'_> {
         addresses.retain(|address| !matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()));
         addresses
     }
+}
+
+/// A file that serves both clients and peers is renewed once, with the names of both.
+fn add_renewal(renewals: &mut Vec<Renewed>, mut renewal: Renewed) {
+    let Some(known) = renewals.iter_mut().find(|known| known.path == renewal.path) else {
+        renewals.push(renewal);
+        return;
+    };
+    renewal.names.retain(|name| !known.names.contains(name));
+    known.names.extend(renewal.names);
 }
 
 /// The connections of a member, for each of its client ports.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use indexmap::IndexMap;
 use serde::Serialize;
 
 use super::names::{InheritedNames, MemberCertificate, inherit_names};
@@ -16,6 +17,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::settings::ConfigState;
 use crate::op::host::{CaKey, PemFiles};
 use crate::op::{self, Observations};
+use crate::procedures::certs::key_pair::{KeyPairState, classify_key_pair};
 use crate::procedures::certs::steps::certificates_make::{NewKeyPair, list_cluster_names};
 use crate::step::StepContext;
 use crate::step::condition::Unmet;
@@ -200,7 +202,7 @@ fn list_host_names(context: &StepContext<'_>, host: &str, config: &ConfigState) 
 /// One entry for each certificate file, with the names that all its uses require.
 fn list_needed(context: &StepContext<'_>, settings: &BTreeMap<String, String>) -> Vec<Needed> {
     let first_allowed = |flag: &str| settings.get(flag).and_then(|list| list.split(',').next()).map(str::to_owned);
-    let mut all: Vec<Needed> = Vec::new();
+    let mut all: IndexMap<&String, Needed> = IndexMap::new();
     for side in [Side::Peer, Side::Client] {
         for (cert_flag, key_flag) in KEY_PAIRS {
             let flag = side.flag(cert_flag);
@@ -214,16 +216,15 @@ fn list_needed(context: &StepContext<'_>, settings: &BTreeMap<String, String>) -
                 files.common_name = first_allowed("peer-cert-allowed-cn");
             }
 
-            match all.iter_mut().find(|known| known.files.cert == *cert) {
-                Some(known) => {
-                    files.names.retain(|name| !known.files.names.contains(name));
-                    known.files.names.extend(files.names);
-                }
-                None => all.push(Needed { flag, files, inherited: InheritedNames::default() }),
+            if let Some(known) = all.get_mut(&cert) {
+                files.names.retain(|name| !known.files.names.contains(name));
+                known.files.names.extend(files.names);
+            } else {
+                all.insert(cert, Needed { flag, files, inherited: InheritedNames::default() });
             }
         }
     }
-    all
+    all.into_values().collect()
 }
 
 impl Planner<'_> {
@@ -233,17 +234,17 @@ impl Planner<'_> {
         }
     }
 
+    /// Plans a new key pair, or checks that etcd can join with the existing files.
     fn plan_certificate(&mut self, needed: Needed) {
         let NewKeyPair { cert, key, .. } = &needed.files;
-        match (self.own.get(cert), self.own.get(key).is_some()) {
-            (Some(pem), true) => {
-                let fault = self.find_fault(&needed, pem);
-                self.conflicts.extend(fault.map(|fault| format!("{cert} {fault}")));
-                self.warn_of_missing_names(&needed, pem);
-            }
-            (Some(_), false) => self.conflicts.push(format!("{cert} exists without its key {key}")),
-            (None, true) => self.conflicts.push(format!("{key} exists without its certificate {cert}")),
-            (None, false) => match self.find_issuer(&needed.flag) {
+        match classify_key_pair(self.own, cert, key) {
+            KeyPairState::Complete { pem, certificate } => match self.find_fault(&needed, pem, &certificate) {
+                Some(fault) => self.conflicts.push(format!("{cert} {fault}")),
+                None => self.warn_of_missing_names(&needed, &certificate),
+            },
+            KeyPairState::Unusable { reason } => self.conflicts.push(reason),
+            KeyPairState::KeyOnly => self.conflicts.push(format!("{key} exists without its certificate {cert}")),
+            KeyPairState::Absent => match self.find_issuer(&needed.flag) {
                 Ok(Issuer { chain, key }) => {
                     let files = needed.with_inherited_names();
                     self.warn_of_unknown_address(&needed);
@@ -259,8 +260,7 @@ impl Planner<'_> {
     }
 
     /// An existing certificate is used even if it lacks a name, because no client may need that name.
-    fn warn_of_missing_names(&mut self, needed: &Needed, pem: &str) {
-        let Some(certificate) = Certificate::first_from_pem(pem) else { return };
+    fn warn_of_missing_names(&mut self, needed: &Needed, certificate: &Certificate) {
         let is_local = |name: &str| name == "localhost" || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let mut missing: Vec<String> = needed.inherited.names.iter().cloned().collect();
         missing.retain(|name| !is_local(name) && !certificate.has_name(name));
@@ -285,14 +285,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Why etcd could not join with an existing certificate.
-    fn find_fault(&self, needed: &Needed, pem: &str) -> Option<String> {
-        let Some(certificate) = Certificate::first_from_pem(pem) else {
-            return Some("contains no certificate".to_owned());
-        };
-        if let Some(error) = certificate.validity_error(self.own.now) {
-            return Some(error);
-        }
+    /// Why the members would reject a valid certificate: it lacks a required name, or they do not trust its CA.
+    fn find_fault(&self, needed: &Needed, pem: &str, certificate: &Certificate) -> Option<String> {
         if let Some(name) = needed.files.names.iter().find(|name| !certificate.has_name(name)) {
             return Some(format!("is not valid for {name}"));
         }
