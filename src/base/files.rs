@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use encoding_rs::UTF_8;
 use rustix::fs::{Access, OFlags};
 
 use crate::base::directory::{self, Entry};
@@ -12,7 +13,6 @@ use crate::base::file_draft::FileDraft;
 use crate::base::quote::quote;
 use crate::base::secret::Secret;
 use crate::base::size::format_bytes;
-use crate::base::text::decode_with_bom;
 
 /// The size limit of an inventory, a runbook or a certificate file, in bytes.
 pub const MAX_TEXT_FILE_SIZE: u64 = 4 << 20;
@@ -211,13 +211,13 @@ impl Appender {
 pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
     let no_secret = |reason| FileError::InvalidSecret { path: path.to_owned(), reason };
     let bytes = read_private_bytes(path)?;
-    let bytes = decode_with_bom(bytes.expose());
-    let text = std::str::from_utf8(&bytes).map_err(|_| no_secret("it is not UTF-8 text"))?;
+    let (text, _, is_malformed) = UTF_8.decode(bytes.expose());
+
     let secret = text.trim_end_matches(['\r', '\n']);
     if secret.is_empty() {
         return Err(no_secret("it is empty"));
     }
-    if secret.contains('\0') {
+    if is_malformed || secret.contains('\0') {
         return Err(no_secret("it is not UTF-8 text"));
     }
     if secret.contains(['\r', '\n']) {
@@ -412,6 +412,7 @@ mod tests {
             (b"a\nb", "more than one line"),
             (b"a\rb\r", "more than one line"),
             (b"\xff", "UTF-8"),
+            (b"\xff\xfea", "UTF-8"),
             (b"a\0b\0\n\0", "UTF-8"),
             (&long, "longer"),
         ] {

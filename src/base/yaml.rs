@@ -13,7 +13,7 @@ mod lookalike;
 mod positions;
 
 pub use deserialize::parse;
-pub use diagnostic::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
+pub use diagnostic::{Diagnostic, InvalidFile, MAX_DIAGNOSTICS, SourceFile, render};
 pub use positions::Positions;
 
 /// Deserializes without checking for duplicate keys, so the last one wins. Callers report duplicates through

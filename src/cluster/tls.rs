@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use encoding_rs::UTF_8;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
@@ -14,7 +15,6 @@ use super::certificate::key::{KeyError, load_signing_key};
 use super::host::TlsFiles;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
-use crate::base::text::decode_with_bom;
 
 /// An error that names the invalid file.
 #[derive(Debug, thiserror::Error)]
@@ -129,14 +129,17 @@ fn warn_if_world_readable(path: &Path) -> Option<String> {
     ))
 }
 
-/// Trims each line, because copying and pasting adds spaces.
+/// Returns the text as UTF-8 with each line trimmed, because copying and pasting adds spaces. A DER file is returned
+/// unchanged, so that the caller's error can name its format.
 fn read_pem_file(file_kind: &str, path: &Path) -> Result<Vec<u8>, PemError> {
     let bytes = read_limited(path, MAX_TEXT_FILE_SIZE)
         .map_err(|error| PemError(format!("cannot read the {file_kind} {}: {error}", path.display())))?;
-    let bytes = decode_with_bom(&bytes);
-    let Ok(text) = std::str::from_utf8(&bytes) else {
-        return Ok(bytes.into_owned());
-    };
+    if is_der(&bytes) {
+        return Ok(bytes);
+    }
+
+    // PEM allows any bytes outside its sections. Inside one, a replaced byte is reported as invalid base64.
+    let (text, _, _) = UTF_8.decode(&bytes);
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     Ok(lines.join("\n").into_bytes())
 }
@@ -183,10 +186,14 @@ fn parse_private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>,
     }
 }
 
+/// Whether the bytes start with an ASN.1 sequence whose length takes more than one byte. No UTF-8 text starts so.
+fn is_der(bytes: &[u8]) -> bool {
+    matches!(bytes, [0x30, 0x81 | 0x82, ..])
+}
+
 /// What the file contains instead: the first `-----BEGIN LABEL-----`, or DER.
 fn describe_content(text: &[u8]) -> Option<String> {
-    // An ASN.1 sequence whose length takes more than one byte.
-    if text.starts_with(&[0x30, 0x81]) || text.starts_with(&[0x30, 0x82]) {
+    if is_der(text) {
         return Some("the binary form, DER; `openssl` writes it as PEM".to_owned());
     }
     let text = String::from_utf8_lossy(text);

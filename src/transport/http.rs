@@ -202,8 +202,7 @@ impl SentRequest<'_> {
             body = Codec::Gzip.decompress(&body, max_bytes as u64).unwrap_or(body);
         }
         body.truncate(max_bytes);
-        let body =
-            String::from_utf8(body).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
+        let body = String::from_utf8_lossy_owned(body);
         let status = response.status().as_u16();
         Ok(FullResponse { response: HttpResponse { status, body }, headers: std::mem::take(response.headers_mut()) })
     }

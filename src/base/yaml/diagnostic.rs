@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
+use encoding_rs::UTF_8;
 
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_prefix};
 use crate::base::printable::{escape_controls, escape_line, mark_trusted_colours};
-use crate::base::text::decode_with_bom;
 
 /// The maximum number of errors shown per file.
 pub const MAX_DIAGNOSTICS: usize = 20;
@@ -35,22 +35,28 @@ impl SourceFile {
         read_prefix(path, MAX_TEXT_FILE_SIZE + 1)
     }
 
-    /// Decodes a file as UTF-8, or as UTF-16 if it has that byte-order mark.
-    pub fn from_bytes(name: &str, bytes: &[u8]) -> Result<Self, Box<Diagnostic>> {
+    /// Decodes a file as UTF-8, or as UTF-16 if it has that byte-order mark. Invalid bytes are an error.
+    pub fn from_bytes(name: &str, bytes: &[u8]) -> Result<Self, Box<InvalidFile>> {
         if bytes.len() as u64 > MAX_TEXT_FILE_SIZE {
-            let empty = Self::new(name, "");
-            return Err(Box::new(Diagnostic::at(&empty, 0..0, "the file is larger than 4 MiB")));
+            let source = Self::new(name, "");
+            let problem = Diagnostic::at(&source, 0..0, "the file is larger than 4 MiB");
+            return Err(Box::new(InvalidFile { source, problem }));
         }
-        let bytes = decode_with_bom(bytes);
-        match std::str::from_utf8(&bytes) {
-            Ok(text) => Ok(Self::new(name, text)),
-            Err(error) => {
-                let good = error.valid_up_to();
-                let before = Self::new(name, String::from_utf8_lossy(&bytes[..good]));
-                let message = format!("byte {good} is not UTF-8 text");
-                Err(Box::new(Diagnostic::at(&before, good..good, message).hint("save the file as UTF-8")))
-            }
+
+        let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+        let source = Self::new(name, text);
+        if !is_malformed {
+            return Ok(source);
         }
+
+        let start = source.text.find(char::REPLACEMENT_CHARACTER).unwrap_or_default();
+        let message = if encoding == UTF_8 {
+            format!("byte {start} is not UTF-8 text")
+        } else {
+            "this character is not UTF-16 text".to_owned()
+        };
+        let problem = Diagnostic::at(&source, start..start, message).hint("save the file as UTF-8");
+        Err(Box::new(InvalidFile { source, problem }))
     }
 
     /// The part of the text in a range; empty if the range is outside the text.
@@ -83,6 +89,14 @@ impl SourceFile {
             .sum::<usize>();
         start + width
     }
+}
+
+/// A file that is too large, or has bytes that are not text.
+#[derive(Debug)]
+pub struct InvalidFile {
+    /// The text to show with the error. It has U+FFFD for invalid bytes, and is empty if the file is too large.
+    pub source: SourceFile,
+    pub problem: Diagnostic,
 }
 
 /// An error at a position in a file.

@@ -148,7 +148,8 @@ fn lookalike_characters_are_reported() {
 fn bom_selects_the_file_encoding() {
     let text = "title: \u{fc}\r\n";
     let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for bytes in [text.as_bytes(), &wide, format!("\u{feff}{text}").as_bytes()] {
+    let big_endian: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect();
+    for bytes in [text.as_bytes(), &wide, &big_endian, format!("\u{feff}{text}").as_bytes()] {
         let file: File = parse(&SourceFile::from_bytes("f", bytes).unwrap()).unwrap();
         assert_eq!(file.title, "\u{fc}");
     }
@@ -168,9 +169,22 @@ fn invalid_documents_are_rejected() {
     assert!(single_error("- 1\n").message.contains("wrong type"));
     let deep = format!("title: {}{}", "[".repeat(500), "]".repeat(500));
     assert!(parse_errors(&deep).len() == 1);
-    let bytes = SourceFile::from_bytes("f", b"title: \xff\n").unwrap_err();
-    assert_eq!((bytes.line, bytes.column), (1, 8));
-    assert!(bytes.message.contains("UTF-8"));
+}
+
+#[test]
+fn invalid_bytes_are_reported_with_their_location() {
+    for (bytes, location, message) in [
+        (&b"title: \xff\n"[..], (1, 8), "byte 7 is not UTF-8 text"),
+        (b"\xef\xbb\xbfa:\n b: \xfc\n", (2, 5), "byte 7 is not UTF-8 text"),
+        // Half of a surrogate pair, and half of a code unit.
+        (b"\xfe\xff\0a\0\n\xd8\0\0b", (2, 1), "this character is not UTF-16 text"),
+        (b"\xff\xfea\0b", (1, 2), "this character is not UTF-16 text"),
+    ] {
+        let InvalidFile { source, problem } = *SourceFile::from_bytes("f", bytes).unwrap_err();
+        assert_eq!((problem.line, problem.column), location, "{bytes:?}");
+        assert_eq!(problem.message, message);
+        assert!(render(&[problem], &source, false, None).contains(char::REPLACEMENT_CHARACTER));
+    }
 }
 
 #[test]
@@ -207,7 +221,7 @@ fn printed_like_rustc() {
 fn assert_no_panic(bytes: &[u8]) {
     let source = match SourceFile::from_bytes("f", bytes) {
         Ok(source) => source,
-        Err(found) => SourceFile::new(found.file.clone(), String::from_utf8_lossy(bytes)),
+        Err(invalid) => invalid.source,
     };
     for found in [parse::<File>(&source).err(), parse::<serde_json::Value>(&source).err()] {
         let _ = render(&found.unwrap_or_default(), &source, false, None);

@@ -155,10 +155,11 @@ fn text_files_are_read_in_every_encoding() {
         let marked = format!("\u{feff}{text}");
         marked.encode_utf16().flat_map(u16::to_le_bytes).collect()
     };
-    let encodings: [Encoding<'_>; 4] = [
+    let encodings: [Encoding<'_>; 5] = [
         ("mark", &|text| format!("\u{feff}{text}").into_bytes()),
         ("windows", &|text| text.replace('\n', "\r\n").into_bytes()),
         ("wide", &wide),
+        ("latin", &|text| [&b"issued by M\xfcller\n"[..], text.as_bytes()].concat()),
         ("indented", &|text| text.replace('\n', "\n    ").into_bytes()),
     ];
     for (name, encode) in encodings {

@@ -9,7 +9,6 @@ use super::inventory_trust::TrustedWriters;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, ProcessEnv, control_plane};
 use crate::base::hint::{Hint, etcdops};
-use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::host::systemd::write::unescape_name_part;
@@ -141,11 +140,8 @@ fn parse_inventory(path: &Path, bytes: &[u8], process_env: &ProcessEnv) -> Resul
     let to_failure = |source: &SourceFile, problems: &[Diagnostic]| {
         invalid_inventory_error(&format!("the inventory {name}"), source, problems, process_env)
     };
-    let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
-        let shown = decode_with_bom(bytes);
-        let kept = shown.get(..problem.span.start).unwrap_or_default();
-        to_failure(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
-    })?;
+    let source = SourceFile::from_bytes(name, bytes)
+        .map_err(|invalid| to_failure(&invalid.source, std::slice::from_ref(&invalid.problem)))?;
     let inventory = Inventory::load_valid_entries(&source, process_env.home.clone())
         .map_err(|problems| to_failure(&source, &problems))?;
     Ok(LoadedInventory { inventory, file: Some(path.to_owned()), notes: Vec::new(), source: Some(Arc::new(source)) })
