@@ -1,46 +1,40 @@
 //! The outputs of a fact that a runbook's `briefing` adds to the summary of its plan.
 //!
-//! A fact with a typed output has a field `#[serde(flatten)] briefing: Briefing`, and lists the constants of the
-//! fields that it fills among its outputs.
+//! The output struct of such a fact has a field `#[serde(flatten)] briefing: Briefing`.
 
 use std::fmt::Display;
+use std::sync::LazyLock;
 
+use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::Output;
 use super::actions::declarations::{Declaration, Diff, FollowUp, Impact, Outcome, Texts, Warn};
-
-pub const DOWNTIME: Output =
-    Output::text("downtime", "When clients cannot use the cluster, for `briefing`. Empty if the steps show it.");
-pub const DATA_LOSS: Output = Output::text("data_loss", "The data that is lost, for `briefing`. Empty if none is.");
-pub const DIFF: Output = Output::list("diff", "The lines of a diff, for `briefing`.");
-pub const WARNINGS: Output = Output::list("warnings", "The warnings, for `briefing`.");
-pub const INCOMPLETE: Output =
-    Output::list("incomplete", "The warnings about requested work that is left out, for `briefing`.");
-pub const RESULT: Output = Output::text("result", "The sentence after a successful run, for `briefing`.");
-pub const NEXT_STEPS: Output =
-    Output::list("next_steps", "The remaining work, for `briefing`. Each item has a `text` and a `command`.");
-
-/// All outputs that `briefing` reads, in the order in which it applies them.
-pub const OUTPUTS: &[Output] = &[DOWNTIME, DATA_LOSS, DIFF, WARNINGS, INCOMPLETE, RESULT, NEXT_STEPS];
+use super::output::build_output_schema;
 
 /// What the operator reads before and after a run. Empty texts are not shown.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Briefing {
+    /// When clients cannot use the cluster, for `briefing`. Empty if the steps show it.
     pub downtime: String,
+    /// The data that is lost, for `briefing`. Empty if none is.
     pub data_loss: String,
+    /// The lines of a diff, for `briefing`.
     pub diff: Vec<String>,
+    /// The warnings, for `briefing`.
     pub warnings: Vec<String>,
-    /// Warnings that make the run exit with 10, like those of `plan.warn` with `incomplete`.
+    /// The warnings about requested work that is left out, for `briefing`. They make the run exit with 10.
     pub incomplete: Vec<String>,
-    /// In the past tense, and without a period.
+    /// The sentence after a successful run, for `briefing`. It is in the past tense, and has no period.
     pub result: String,
+    /// The remaining work, for `briefing`. Each item has a `text` and a `command`.
     pub next_steps: Vec<NextStep>,
 }
 
 /// Work that is left to the operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NextStep {
     pub text: String,
     /// Empty if there is no command for it.
@@ -55,6 +49,14 @@ impl NextStep {
 }
 
 impl Briefing {
+    /// The outputs that a runbook's `briefing` reads, in the order in which it applies them.
+    pub fn list_outputs() -> Vec<Output> {
+        static SCHEMA: LazyLock<Schema> = LazyLock::new(build_output_schema::<Briefing>);
+
+        let fields = SCHEMA.get("properties").and_then(Value::as_object);
+        fields.into_iter().flatten().map(|(name, field)| Output::from_schema(name, field)).collect()
+    }
+
     pub fn warn(&mut self, text: impl Into<String>) {
         self.warnings.push(text.into());
     }
@@ -94,6 +96,6 @@ mod tests {
     fn every_field_has_an_output() {
         let serialized = json!(Briefing::default());
         let fields: Vec<&str> = serialized.as_object().unwrap().keys().map(String::as_str).collect();
-        assert_eq!(fields, OUTPUTS.iter().map(|output| output.name).collect::<Vec<_>>());
+        assert_eq!(fields, Briefing::list_outputs().iter().map(|output| output.name).collect::<Vec<_>>());
     }
 }

@@ -12,6 +12,11 @@ pub trait Fact: Send + Sync {
     /// A struct. Its fields and their doc comments are what `runbooks check` accepts and `runbooks reference` prints.
     type Output: Serialize + JsonSchema;
 
+    /// A fact changes nothing, but it may refer to a backup.
+    fn declare_effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     /// What it finds out, in one line. A plan shows this if the fact is used as a step.
     fn describe_query(&self, context: &StepContext<'_>) -> String;
 
@@ -21,7 +26,7 @@ pub trait Fact: Send + Sync {
 
 impl<T: Fact> Action for T {
     fn effects(&self) -> Effects {
-        Effects::NONE
+        self.declare_effects()
     }
 
     fn risk(&self) -> Risk {

@@ -4,8 +4,8 @@ use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::supplied::build_schema;
 use super::output::build_output_schema;
+use super::supplied::build_schema;
 use super::{Action, Fact, Output, OutputDeclaration};
 
 /// A kind of action, as it appears to authors of runbooks.

@@ -5,10 +5,11 @@ pub(crate) mod member;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
+use crate::cluster::member::Id;
 use crate::cluster::version::Version;
 use crate::host::service::identity::ServiceName;
 use crate::host::service::{ActiveState, ServiceState, cold_copy, log_level};
@@ -16,7 +17,7 @@ use crate::host::settings::manifest;
 use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
 use crate::step::snapshot_restore::find_restore_tool;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 pub(crate) use member::member_name;
 use member::{initial_cluster_entry, is_configured};
@@ -39,74 +40,108 @@ pub struct ServiceInspect {
     pub required: bool,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<ServiceInspect>("service.inspect").shows_output().with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<ServiceInspect>("service.inspect").shows_output();
 
-const OUTPUT: &[Output] = &[
-    Output::bool("exists", "The host has the unit."),
-    Output::bool("masked", "The unit is masked."),
-    Output::text("cannot_start", "Why etcd would fail to start on this host, or none."),
-    Output::bool("active", "The unit is active."),
-    Output::bool("crashing", "etcd has crashed, and its service manager is about to restart it."),
-    Output::bool("restart_loop", "etcd keeps exiting and being restarted, even if it has a process right now."),
-    Output::bool("failed", "etcd exited with an error, and is not restarted."),
-    Output::bool("enabled", "The unit starts at boot."),
-    Output::text("version", "The installed version of etcd."),
-    Output::text("data_dir", "The data directory."),
-    Output::text("data_dir_doubt", "Why etcd may use another data directory, or none."),
-    Output::bool("data_dir_empty", "The data directory is empty or missing."),
-    Output::bool("data_dir_is_mount", "The data directory is a mount point."),
-    Output::number("copy_size", "The bytes that `backup.copy` needs on the host."),
-    Output::text("wal_dir", "The WAL directory, if one is set."),
-    Output::bool("wal_dir_is_mount", "The WAL directory is a mount point."),
-    Output::text("wal_inside", "The WAL's path within the data directory, if it is not the default."),
-    Output::text("restore_into", "The path for a data directory that this run restores."),
-    Output::text("restore_wal_into", "The path for the restored WAL, or none for the default location."),
-    Output::text("unit_file", "The path of the unit's file."),
-    Output::text("name", "The member's name."),
-    Output::text("member_id", "The member ID in the WAL, in hex, or none."),
-    Output::text("as_member", "`NAME=PEER_URL`, for `initial-cluster`."),
-    Output::bool("configured", "A peer URL is configured."),
-    Output::bool("fenced", "The host is fenced."),
-    Output::list("overrides", "The names of the active overrides."),
-    Output::list("leases", "The names of the changes that the host will revert."),
-    Output::object("lease_ends", "The time at which each change is reverted, by name."),
-    Output::object("leases_given_up", "For each change that the host failed to revert, the time of its last attempt."),
-    Output::number("max_learners", "How many learners the member accepts at a time."),
-    Output::text("log_level", "The level that etcd logs at."),
-    Output::bool("debug_until_restart", "The override is gone, but etcd logs at debug level until it restarts."),
-    Output::bool("can_restore", "The host has a tool that restores a snapshot."),
-    Output::bool("can_bump", "The restore tool can bump the revision."),
-    Output::text("kind", "How the host runs etcd, such as `systemd` or `static-pod`."),
-    Output::number("ready_within", "The seconds that kubelet gives a static pod to become ready."),
-    Output::SUMMARY,
-];
+/// Conditions receive this output whole, so it is part of stored plans.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct ServiceReport {
+    /// The host has the unit.
+    exists: bool,
+    /// The unit is masked.
+    masked: bool,
+    /// Why etcd would fail to start on this host, or none.
+    cannot_start: Option<String>,
+    /// The unit is active.
+    active: bool,
+    /// etcd has crashed, and its service manager is about to restart it.
+    crashing: bool,
+    /// etcd keeps exiting and being restarted, even if it has a process right now.
+    restart_loop: bool,
+    /// etcd exited with an error, and is not restarted.
+    failed: bool,
+    /// The unit starts at boot.
+    enabled: bool,
+    /// The installed version of etcd.
+    #[schemars(with = "Option<String>")]
+    version: Option<Version>,
+    /// The data directory.
+    data_dir: Option<String>,
+    /// Why etcd may use another data directory, or none.
+    data_dir_doubt: Option<String>,
+    /// The data directory is empty or missing.
+    data_dir_empty: bool,
+    /// The data directory is a mount point.
+    data_dir_is_mount: bool,
+    /// The bytes that `backup.copy` needs on the host.
+    copy_size: u64,
+    /// The WAL directory, if one is set.
+    wal_dir: Option<String>,
+    /// The WAL directory is a mount point.
+    wal_dir_is_mount: bool,
+    /// The WAL's path within the data directory, if it is not the default.
+    wal_inside: Option<String>,
+    /// The path for a data directory that this run restores.
+    restore_into: Option<String>,
+    /// The path for the restored WAL, or none for the default location.
+    restore_wal_into: Option<String>,
+    /// The member's name.
+    name: String,
+    /// The member ID in the WAL, in hex, or none.
+    #[schemars(with = "Option<String>")]
+    member_id: Option<Id>,
+    /// `NAME=PEER_URL`, for `initial-cluster`.
+    as_member: String,
+    /// A peer URL is configured.
+    configured: bool,
+    /// The path of the unit's file.
+    unit_file: Option<String>,
+    /// The host is fenced.
+    fenced: bool,
+    /// The names of the active overrides.
+    overrides: Vec<String>,
+    /// The names of the changes that the host will revert.
+    leases: Vec<String>,
+    /// The time at which each change is reverted, by name.
+    lease_ends: BTreeMap<String, String>,
+    /// For each change that the host failed to revert, the time of its last attempt.
+    leases_given_up: BTreeMap<String, String>,
+    /// How many learners the member accepts at a time.
+    max_learners: u64,
+    /// The level that etcd logs at.
+    log_level: String,
+    /// The override is gone, but etcd logs at debug level until it restarts.
+    debug_until_restart: bool,
+    /// The host has a tool that restores a snapshot.
+    can_restore: bool,
+    /// The restore tool can bump the revision.
+    can_bump: bool,
+    /// How the host runs etcd, such as `systemd` or `static-pod`.
+    kind: &'static str,
+    /// The seconds that kubelet gives a static pod to become ready.
+    ready_within: Option<u64>,
+    /// A summary for the operator.
+    says: String,
+}
 
 /// Whether a fact, as written in a runbook, is this action with `required`.
 pub fn requires_service(action: &BTreeMap<String, Value>) -> bool {
     action.get(KIND.name).is_some_and(|with| with["required"] == true)
 }
 
-impl Action for ServiceInspect {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for ServiceInspect {
+    type Output = ServiceReport;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "inspect the service".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<ServiceReport, NotDone> {
         let service = observations.service(context.host_name());
         let log = self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations));
         let service = service?;
 
         if let Some(reason) = service.process.read_error.as_ref().filter(|_| self.process) {
-            return unknown(reason.clone());
+            return Err(NotDone::Unknown(reason.clone()));
         }
         let is_missing = !service.unit.exists && service.unit.masked.is_none();
         if self.required
@@ -114,59 +149,63 @@ impl Action for ServiceInspect {
             && let Some(host) = context.host
         {
             let missing = ServiceName::of(&host.service, host.service.kind);
-            return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
+            let reason = format!("{missing} was not found on {}; run `etcdops config check`", host.name);
+            return Err(NotDone::Conflict(reason));
         }
 
         if self.by_unit {
             if let Some(reason) = service.masked_unit_error().filter(|_| !service.is_verified_stopped()) {
-                return conflict(format!("{}: {reason}", context.host_name()));
+                return Err(NotDone::Conflict(format!("{}: {reason}", context.host_name())));
             }
             // A unit that is stopping still has its process.
             if service.process.main_pid.is_none() && !service.is_active() && !service.network.ports_open.is_empty() {
-                return conflict(describe_foreign_listener(service, context));
+                return Err(NotDone::Conflict(describe_foreign_listener(service, context)));
             }
         }
 
         let level = effective_log_level(service, log);
-        Ok(json!({
-            "exists": service.unit.exists,
-            "masked": service.unit.masked.is_some(),
-            "cannot_start": service.start_error(),
-            "active": service.is_active(),
-            "crashing": service.is_restarting() && !service.start_timed_out(),
-            "restart_loop": service.is_in_restart_loop(),
-            "failed": service.unit.active == ActiveState::Failed,
-            "enabled": service.unit.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
-            "version": service.software.version,
-            "data_dir": service.storage.data_dir,
-            "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.message),
-            "data_dir_empty": is_data_dir_empty(service),
-            "data_dir_is_mount": service.storage.data_dir_is_mount,
-            "copy_size": cold_copy::estimate_copy_space(service),
-            "wal_dir": service.storage.wal_dir,
-            "wal_dir_is_mount": service.storage.wal_dir_is_mount,
-            "wal_inside": service.nested_wal_dir(),
-            "restore_into": restore_path(service, context),
-            "restore_wal_into": wal_restore_path(service, context),
-            "name": member_name(service, context),
-            "member_id": service.storage.ids.map(|ids| ids.member),
-            "as_member": initial_cluster_entry(service, context),
-            "configured": is_configured(service, context),
-            "unit_file": service.unit.file,
-            "fenced": service.changes.fenced,
-            "overrides": service.changes.overrides.keys().collect::<Vec<_>>(),
-            "leases": service.changes.revert_timers.keys().collect::<Vec<_>>(),
-            "lease_ends": service.changes.revert_timers,
-            "leases_given_up": service.changes.abandoned_revert_timers,
-            "max_learners": max_learners(service),
-            "log_level": level,
-            "debug_until_restart": is_debug_until_restart(service),
-            "can_restore": find_restore_tool(service, context.host_name()).is_ok(),
-            "can_bump": find_restore_tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
-            "kind": service.kind.name(),
-            "ready_within": read_startup_limit(service),
-            SUMMARY_KEY: summary(service, context.host_name(), &level),
-        }))
+        let message = summary(service, context.host_name(), &level);
+        let restore_tool = find_restore_tool(service, context.host_name());
+
+        Ok(ServiceReport {
+            exists: service.unit.exists,
+            masked: service.unit.masked.is_some(),
+            cannot_start: service.start_error(),
+            active: service.is_active(),
+            crashing: service.is_restarting() && !service.start_timed_out(),
+            restart_loop: service.is_in_restart_loop(),
+            failed: service.unit.active == ActiveState::Failed,
+            enabled: service.unit.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
+            version: service.software.version,
+            data_dir: service.storage.data_dir.clone(),
+            data_dir_doubt: service.data_dir_doubt().map(|doubt| doubt.message),
+            data_dir_empty: is_data_dir_empty(service),
+            data_dir_is_mount: service.storage.data_dir_is_mount,
+            copy_size: cold_copy::estimate_copy_space(service),
+            wal_dir: service.storage.wal_dir.clone(),
+            wal_dir_is_mount: service.storage.wal_dir_is_mount,
+            wal_inside: service.nested_wal_dir().map(str::to_owned),
+            restore_into: restore_path(service, context),
+            restore_wal_into: wal_restore_path(service, context),
+            name: member_name(service, context),
+            member_id: service.storage.ids.map(|ids| ids.member),
+            as_member: initial_cluster_entry(service, context),
+            configured: is_configured(service, context),
+            unit_file: service.unit.file.clone(),
+            fenced: service.changes.fenced,
+            overrides: service.changes.overrides.keys().cloned().collect(),
+            leases: service.changes.revert_timers.keys().cloned().collect(),
+            lease_ends: service.changes.revert_timers.clone(),
+            leases_given_up: service.changes.abandoned_revert_timers.clone(),
+            max_learners: max_learners(service),
+            log_level: level,
+            debug_until_restart: is_debug_until_restart(service),
+            can_restore: restore_tool.is_ok(),
+            can_bump: restore_tool.is_ok_and(|(_, version)| version.restore_can_bump()),
+            kind: service.kind.name(),
+            ready_within: read_startup_limit(service),
+            says: message,
+        })
     }
 }
 

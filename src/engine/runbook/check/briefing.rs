@@ -2,9 +2,9 @@
 
 use super::Checker;
 use crate::base::suggest::closest_match;
-use crate::engine::registry::action_kind;
+use crate::engine::registry::{action_kind, list_outputs};
 use crate::step::Output;
-use crate::step::briefing::OUTPUTS;
+use crate::step::briefing::Briefing;
 
 const POINTER: &str = "/briefing";
 
@@ -29,8 +29,8 @@ impl Checker<'_> {
         let Some(kind) = fact.action.keys().next().and_then(|action| action_kind(action)) else {
             return;
         };
-        if !kind.output.iter().any(is_briefing_output) {
-            let names: Vec<&str> = OUTPUTS.iter().map(|output| output.name).collect();
+        if !list_outputs(kind).iter().any(is_briefing_output) {
+            let names: Vec<&str> = Briefing::list_outputs().iter().map(|output| output.name).collect();
             self.report_value_error(
                 POINTER,
                 format!("`{}` has no output for a briefing", kind.name),
@@ -41,5 +41,5 @@ impl Checker<'_> {
 }
 
 fn is_briefing_output(output: &Output) -> bool {
-    OUTPUTS.iter().any(|known| known.name == output.name && known.value_type == output.value_type)
+    Briefing::list_outputs().iter().any(|known| known.name == output.name && known.value_type == output.value_type)
 }

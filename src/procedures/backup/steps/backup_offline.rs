@@ -1,14 +1,13 @@
 //! The action `backup.offline`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::stopped_member::StartObstacles;
 use crate::host::service::cold_copy;
 use crate::op::{self, Observations};
-use crate::step::briefing::{Briefing, RESULT, WARNINGS};
+use crate::step::briefing::Briefing;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
 const RUN_RECORDS_SIZE: u64 = 1 << 20;
@@ -41,41 +40,30 @@ pub struct BackupOffline {
     pub tolerates: i64,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<BackupOffline>("backup.offline").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<BackupOffline>("backup.offline");
 
-const OUTPUT: &[Output] = &[
-    Output::number("size", "The disk space that the copy needs, in bytes."),
-    Output::bool("damaged", "The data was read, and is not intact."),
-    Output::bool("hands_over", "Leadership is moved away before the stop."),
-    Output::bool("stays_stopped", "etcd is not started again."),
-    WARNINGS,
-    RESULT,
-];
-
-#[derive(Serialize)]
-struct OfflineCopy {
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct OfflineCopy {
+    /// The disk space that the copy needs, in bytes.
     size: u64,
+    /// The data was read, and is not intact.
     damaged: bool,
+    /// Leadership is moved away before the stop.
     hands_over: bool,
+    /// etcd is not started again.
     stays_stopped: bool,
     #[serde(flatten)]
     briefing: Briefing,
 }
 
-impl Action for BackupOffline {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for BackupOffline {
+    type Output = OfflineCopy;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("find out whether etcd on {} can start again after a copy", self.host)
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, _context: &StepContext<'_>, observations: &Observations) -> Result<OfflineCopy, NotDone> {
         let service = observations.service(&self.host);
         // Unreadable data is still worth a copy. The plan names the failed query.
         let data_dir = observations.query_host(&self.host, op::ReadDataDir).ok();
@@ -90,13 +78,13 @@ impl Action for BackupOffline {
             (cold_copy::estimate_copy_space(service) + RUN_RECORDS_SIZE, briefing)
         };
 
-        Ok(json!(OfflineCopy {
+        Ok(OfflineCopy {
             size,
             damaged: obstacles.damage.is_some(),
             hands_over: self.needs_handover(),
             stays_stopped: self.stays_stopped(&obstacles),
             briefing,
-        }))
+        })
     }
 }
 

@@ -1,7 +1,6 @@
 //! The action `backup.salvage_sources`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::stopped_member::StartObstacles;
 use crate::base::hint::etcdops;
@@ -9,8 +8,8 @@ use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::host::service::ServiceState;
 use crate::op::{self, DataDirState, Observations};
-use crate::step::briefing::{Briefing, DATA_LOSS, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// The space in the backup store for the WALs of the hosts, in bytes.
 const WAL_SPACE: u64 = 512 << 20;
@@ -33,27 +32,21 @@ pub struct BackupSalvageSources {
     pub notice: String,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<BackupSalvageSources>("backup.salvage_sources").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<BackupSalvageSources>("backup.salvage_sources");
 
-const OUTPUT: &[Output] = &[
-    Output::list("from", "The hosts, beginning with `wal_of`."),
-    Output::text("cluster_id", "The cluster ID in hex, or none unless all readable data has the same one."),
-    Output::list("without_unit", "The hosts that have no unit, not even a masked one."),
-    Output::list("without_data", "The hosts whose data directory is empty or missing."),
-    Output::list("stay_stopped", "The hosts on which etcd is not started again."),
-    Output::number("size", "The space that the salvage needs in the backup store, in bytes."),
-    DATA_LOSS,
-    WARNINGS,
-    RESULT,
-];
-
-#[derive(Serialize)]
-struct SalvageSources<'a> {
-    from: Vec<&'a str>,
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct SalvageSources {
+    /// The hosts, beginning with `wal_of`.
+    from: Vec<String>,
+    /// The cluster ID in hex, or none unless all readable data has the same one.
     cluster_id: Option<String>,
-    without_unit: Vec<&'a str>,
-    without_data: Vec<&'a str>,
-    stay_stopped: Vec<&'a str>,
+    /// The hosts that have no unit, not even a masked one.
+    without_unit: Vec<String>,
+    /// The hosts whose data directory is empty or missing.
+    without_data: Vec<String>,
+    /// The hosts on which etcd is not started again.
+    stay_stopped: Vec<String>,
+    /// The space that the salvage needs in the backup store, in bytes.
     size: u64,
     #[serde(flatten)]
     briefing: Briefing,
@@ -84,20 +77,14 @@ impl Source<'_> {
     }
 }
 
-impl Action for BackupSalvageSources {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for BackupSalvageSources {
+    type Output = SalvageSources;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "inspect the hosts whose data is salvaged".to_owned()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, _context: &StepContext<'_>, observations: &Observations) -> Result<SalvageSources, NotDone> {
         // A salvage exists for data that cannot be read. The plan names the failed queries.
         let data_dirs = observations.query_hosts(&self.hosts, &op::ReadDataDir);
         let services: Vec<_> = self.hosts.iter().map(|host| observations.service(host)).collect();
@@ -111,7 +98,7 @@ impl Action for BackupSalvageSources {
         let mut from = select_hosts(&sources, |_| true);
         from.stable_sort_by_key(|host| *host != self.wal_of);
 
-        Ok(json!(SalvageSources {
+        Ok(SalvageSources {
             from,
             cluster_id: find_only_cluster(&read).map(|id| id.to_string()),
             without_unit: select_hosts(&sources, Source::lacks_unit),
@@ -119,7 +106,7 @@ impl Action for BackupSalvageSources {
             stay_stopped: select_hosts(&sources, |source| self.keep_stopped || source.cannot_start()),
             size: self.estimate_space(read.iter().map(|data_dir| data_dir.db_size).sum()),
             briefing: self.write_briefing(&select_hosts(&sources, Source::is_intact)),
-        }))
+        })
     }
 }
 
@@ -134,7 +121,7 @@ impl BackupSalvageSources {
         db_sizes.saturating_mul(copies).saturating_add(WAL_SPACE)
     }
 
-    fn write_briefing(&self, intact: &[&str]) -> Briefing {
+    fn write_briefing(&self, intact: &[String]) -> Briefing {
         let mut briefing = Briefing { result: "Saved the readable data as a backup".to_owned(), ..Briefing::default() };
 
         if !self.is_replay() {
@@ -153,8 +140,8 @@ impl BackupSalvageSources {
     }
 }
 
-fn select_hosts<'a>(sources: &[Source<'a>], is_wanted: impl Fn(&Source<'a>) -> bool) -> Vec<&'a str> {
-    sources.iter().filter(|source| is_wanted(source)).map(|source| source.host).collect()
+fn select_hosts<'a>(sources: &[Source<'a>], is_wanted: impl Fn(&Source<'a>) -> bool) -> Vec<String> {
+    sources.iter().filter(|source| is_wanted(source)).map(|source| source.host.to_owned()).collect()
 }
 
 /// A backup from the data of several clusters must not pass for a backup of one of them.
@@ -182,6 +169,6 @@ mod tests {
         assert_ne!(salvage.write_briefing(&[]).data_loss, "");
 
         let replay = BackupSalvageSources { wal_of: "etcd-1".to_owned(), ..salvage };
-        assert_eq!(replay.write_briefing(&["etcd-1"]).data_loss, "");
+        assert_eq!(replay.write_briefing(&["etcd-1".to_owned()]).data_loss, "");
     }
 }

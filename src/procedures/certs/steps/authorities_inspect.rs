@@ -2,7 +2,6 @@
 
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
 use crate::base::hint::{Hint, etcdops};
@@ -10,7 +9,7 @@ use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,31 +25,27 @@ pub struct AuthoritiesInspect {
     pub spare: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesInspect>("authorities.inspect").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<AuthoritiesInspect>("authorities.inspect");
 
-const OUTPUT: &[Output] = &[
-    Output::list("changes", "The files to write, for `authorities.trust`."),
-    Output::bool("changed", "At least one file changes."),
-    Output::list("trusts", "The CAs that are trusted afterwards."),
-    Output::text("dropped", "A description of the dropped CAs."),
-    Output::text("uses", "A description of which CA issued which certificates. Set only with `drop_unused`."),
-    Output::text("stale_key", "The private key of a dropped CA that is next to the trusted CAs, as `HOST:FILE`."),
-    Output::bool("ready", "etcd has a certificate configured, and its files are usable."),
-    Output::text("trouble", "Why a file is unusable."),
-    Output::SUMMARY,
-];
-
-/// The output for one host. `OUTPUT` describes the fields.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct TrustedCas {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct TrustedCas {
+    /// The files to write, for `authorities.trust`.
     pub(super) changes: Vec<Bundle>,
+    /// At least one file changes.
     pub(super) changed: bool,
+    /// The CAs that are trusted afterwards.
     pub(super) trusts: Vec<String>,
+    /// A description of the dropped CAs.
     pub(super) dropped: String,
+    /// A description of which CA issued which certificates. Set only with `drop_unused`.
     pub(super) uses: String,
+    /// The private key of a dropped CA that is next to the trusted CAs, as `HOST:FILE`.
     pub(super) stale_key: Option<String>,
+    /// etcd has a certificate configured, and its files are usable.
     pub(super) ready: bool,
+    /// Why a file is unusable.
     pub(super) trouble: Option<String>,
+    /// A summary for the operator.
     pub(super) says: String,
 }
 
@@ -63,12 +58,14 @@ pub struct Bundle {
     pub content: String,
 }
 
-impl AuthoritiesInspect {
-    pub(super) fn inspect(
-        &self,
-        context: &StepContext<'_>,
-        observations: &Observations,
-    ) -> Result<TrustedCas, NotDone> {
+impl Fact for AuthoritiesInspect {
+    type Output = TrustedCas;
+
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
+        "inspect the CAs that etcd trusts".to_owned()
+    }
+
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<TrustedCas, NotDone> {
         let mut files = Vec::new();
         for (_, certificates) in observations.query_hosts(self.hosts(context), &op::Certificates) {
             files.push(&certificates?.files);
@@ -136,7 +133,9 @@ impl AuthoritiesInspect {
             says: message,
         })
     }
+}
 
+impl AuthoritiesInspect {
     /// The hosts to inspect, starting with the step's host. The certificates of the others show which CAs are in use.
     fn hosts<'a>(&self, context: &'a StepContext<'_>) -> Vec<&'a str> {
         let others = context.cluster.hosts.iter().map(|host| host.name.as_str());
@@ -254,30 +253,15 @@ fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>)
     certificates.filter_map(|one| Some(Certificate::from_der(one)?.subject))
 }
 
-impl Action for AuthoritiesInspect {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
-
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
-        "inspect the CAs that etcd trusts".to_owned()
-    }
-
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(json!(self.inspect(context, observations)?))
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::cluster::host::Host;
     use crate::op::Observation;
     use crate::op::host::{CertificatesState, HostResponse};
+    use crate::step::Probe;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     struct CertificateAuthority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);

@@ -1,14 +1,13 @@
 //! The action `authorities.replacement`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::authorities_inspect::{AuthoritiesInspect, TrustedCas};
 use super::inspect_each::{inspect_each_host, list_reachable_spares};
 use crate::base::hint::etcdops;
 use crate::op::Observations;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides which spare hosts get certificates from a new CA, and lists the work that follows. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -21,18 +20,13 @@ pub struct AuthoritiesReplacement {
     pub spares: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<AuthoritiesReplacement>("authorities.replacement").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<AuthoritiesReplacement>("authorities.replacement");
 
-const OUTPUT: &[Output] = &[
-    Output::list("spares", "The spare hosts that have usable certificates."),
-    Output::text("skipped", "A warning about the spare hosts with unusable certificates. Empty if there are none."),
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Replacement<'a> {
-    spares: Vec<&'a str>,
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Replacement {
+    /// The spare hosts that have usable certificates.
+    spares: Vec<String>,
+    /// A warning about the spare hosts with unusable certificates. Empty if there are none.
     skipped: String,
     #[serde(flatten)]
     briefing: Briefing,
@@ -40,9 +34,9 @@ struct Replacement<'a> {
 
 impl AuthoritiesReplacement {
     /// `reachable`: the spare hosts that could be inspected.
-    fn plan_replacement<'a>(&self, cluster: &str, reachable: &[(&'a str, TrustedCas)]) -> Replacement<'a> {
+    fn plan_replacement(&self, cluster: &str, reachable: &[(&str, TrustedCas)]) -> Replacement {
         let ready = reachable.iter().filter(|(_, cas)| cas.ready);
-        let spares = ready.map(|(host, _)| *host).collect();
+        let spares = ready.map(|(host, _)| (*host).to_owned()).collect();
 
         let faults: Vec<&str> = reachable.iter().filter_map(|(_, cas)| cas.trouble.as_deref()).collect();
         let mut skipped = String::new();
@@ -68,24 +62,18 @@ fn write_briefing(cluster: &str, leaves_spare_behind: bool) -> Briefing {
     briefing
 }
 
-impl Action for AuthoritiesReplacement {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for AuthoritiesReplacement {
+    type Output = Replacement;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find the spare hosts that get certificates from the new CA".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Replacement, NotDone> {
         let query = AuthoritiesInspect { add: Some(self.ca.clone()), spare: true, ..AuthoritiesInspect::default() };
         let hosts = list_reachable_spares(&self.spares, context, observations);
-        let reachable = inspect_each_host(context, &hosts, |on_host| query.inspect(on_host, observations))?;
-        Ok(json!(self.plan_replacement(&context.cluster.name, &reachable)))
+        let reachable = inspect_each_host(context, &hosts, |on_host| query.evaluate(on_host, observations))?;
+        Ok(self.plan_replacement(&context.cluster.name, &reachable))
     }
 }
 
@@ -93,7 +81,7 @@ impl Action for AuthoritiesReplacement {
 mod tests {
     use super::*;
 
-    fn plan(reachable: &[(&'static str, TrustedCas)]) -> Replacement<'static> {
+    fn plan(reachable: &[(&str, TrustedCas)]) -> Replacement {
         let request = AuthoritiesReplacement { ca: String::new(), spares: vec!["a".to_owned(), "b".to_owned()] };
         request.plan_replacement("prod", reachable)
     }
@@ -102,7 +90,7 @@ mod tests {
         TrustedCas { ready: true, ..TrustedCas::default() }
     }
 
-    fn advises_repair(replacement: &Replacement<'_>) -> bool {
+    fn advises_repair(replacement: &Replacement) -> bool {
         replacement.briefing.next_steps[0].text.starts_with("Before a skipped")
     }
 

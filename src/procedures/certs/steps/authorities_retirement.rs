@@ -1,14 +1,13 @@
 //! The action `authorities.retirement`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::authorities_inspect::{AuthoritiesInspect, TrustedCas};
 use super::inspect_each::{inspect_each_host, list_distinct, list_reachable_spares};
 use crate::base::hint::etcdops;
 use crate::op::Observations;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Summarizes which CAs the hosts can stop trusting, or why all are still needed. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,19 +24,13 @@ pub struct AuthoritiesRetirement {
     pub spares: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<AuthoritiesRetirement>("authorities.retirement").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<AuthoritiesRetirement>("authorities.retirement");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("changes", "At least one CA is dropped."),
-    Output::text("uses", "If several CAs are trusted and none is dropped, which certificates each has issued."),
-    briefing::WARNINGS,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Retirement {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Retirement {
+    /// At least one CA is dropped.
     changes: bool,
+    /// If several CAs are trusted and none is dropped, which certificates each has issued.
     uses: String,
     #[serde(flatten)]
     briefing: Briefing,
@@ -78,28 +71,22 @@ fn summarize_retirement(members: &[(&str, TrustedCas)], spares: &[(&str, Trusted
     retirement
 }
 
-impl Action for AuthoritiesRetirement {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for AuthoritiesRetirement {
+    type Output = Retirement;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find the CAs that are no longer in use".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Retirement, NotDone> {
         let of_member =
             AuthoritiesInspect { add: None, drop_unused: true, clients: self.clients.clone(), spare: false };
         let of_spare = AuthoritiesInspect { spare: true, ..of_member.clone() };
         let spare_hosts = list_reachable_spares(&self.spares, context, observations);
 
-        let members = inspect_each_host(context, &self.hosts, |on_host| of_member.inspect(on_host, observations));
-        let spares = inspect_each_host(context, &spare_hosts, |on_host| of_spare.inspect(on_host, observations));
-        Ok(json!(summarize_retirement(&members?, &spares?)))
+        let members = inspect_each_host(context, &self.hosts, |on_host| of_member.evaluate(on_host, observations));
+        let spares = inspect_each_host(context, &spare_hosts, |on_host| of_spare.evaluate(on_host, observations));
+        Ok(summarize_retirement(&members?, &spares?))
     }
 }
 

@@ -3,7 +3,6 @@
 use jiff::{SignedDuration, Timestamp};
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
@@ -14,7 +13,7 @@ use crate::host::service::ServiceState;
 use crate::op::host::{CaKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -32,27 +31,23 @@ pub struct CertificatesInspect {
     pub by_command: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesInspect>("certificates.inspect").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<CertificatesInspect>("certificates.inspect");
 
-const OUTPUT: &[Output] = &[
-    Output::list("due", "The certificates to renew, for `certificates.renew`."),
-    Output::text("made", "The directory of auto-TLS certificates, if they are due."),
-    Output::text("ca_key", "The location of the CA key, if a certificate is due."),
-    Output::text("short", "A warning if the CA expires before the new certificates."),
-    Output::text("expiry", "The old and the new expiry of the due certificate that lasts longest."),
-    Output::text("earlier", "A warning if that certificate will expire earlier than it does now."),
-    Output::SUMMARY,
-];
-
-/// The output for one host. `OUTPUT` describes the fields.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct DueCertificates {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct DueCertificates {
+    /// The certificates to renew, for `certificates.renew`.
     pub(super) due: Vec<Renewed>,
+    /// The directory of auto-TLS certificates, if they are due.
     pub(super) made: Option<String>,
+    /// The location of the CA key, if a certificate is due.
     pub(super) ca_key: Option<String>,
+    /// A warning if the CA expires before the new certificates.
     pub(super) short: Option<String>,
+    /// The old and the new expiry of the due certificate that lasts longest.
     pub(super) expiry: Option<String>,
+    /// A warning if that certificate will expire earlier than it does now.
     pub(super) earlier: Option<String>,
+    /// A summary for the operator.
     pub(super) says: String,
     /// etcd has no certificates at all.
     #[serde(skip)]
@@ -76,12 +71,14 @@ pub(super) fn is_trusted(file: &CertificateState) -> bool {
     file.setting.ends_with("trusted-ca-file")
 }
 
-impl CertificatesInspect {
-    pub(super) fn inspect(
-        &self,
-        context: &StepContext<'_>,
-        observations: &Observations,
-    ) -> Result<DueCertificates, NotDone> {
+impl Fact for CertificatesInspect {
+    type Output = DueCertificates;
+
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
+        "inspect etcd's certificates".to_owned()
+    }
+
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<DueCertificates, NotDone> {
         let (due, mut left) = self.due(context, observations)?;
         let found = observations.query_host(context.host_name(), op::Certificates)?;
 
@@ -126,7 +123,9 @@ impl CertificatesInspect {
             is_plain,
         })
     }
+}
 
+impl CertificatesInspect {
     fn is_due(&self, file: &CertificateState, now: Timestamp) -> bool {
         let within = self.ending_in.and_then(|span| SignedDuration::try_from(span.0).ok());
         within.is_none_or(|within| now.saturating_add(within).is_ok_and(|soon| file.not_after <= soon))
@@ -264,22 +263,4 @@ fn names(context: &StepContext<'_>, service: &ServiceState, setting: &str) -> Ve
     let urls = advertised.into_iter().flat_map(|urls| urls.split(',')).chain(configured);
     let secure = urls.filter(|url| url.starts_with("https://"));
     secure.filter_map(|url| Some(parse_url(url)?.host)).collect()
-}
-
-impl Action for CertificatesInspect {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
-
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
-        "inspect etcd's certificates".to_owned()
-    }
-
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(json!(self.inspect(context, observations)?))
-    }
 }

@@ -1,7 +1,7 @@
 //! The action `certificates.renewal`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::certificates_inspect::{CertificatesInspect, DueCertificates};
 use super::inspect_each::{inspect_each_host, list_distinct};
@@ -9,8 +9,8 @@ use crate::base::sort::StableSort;
 use crate::cluster::certificate::identity::KeyUsage;
 use crate::op::Observations;
 use crate::procedures::certs::enable;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Summarizes a renewal of certificates on several hosts. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,9 +25,7 @@ pub struct CertificatesRenewal {
     pub select: CertificatesInspect,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<CertificatesRenewal>("certificates.renewal").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[briefing::DIFF, briefing::WARNINGS, briefing::RESULT, briefing::NEXT_STEPS];
+pub const KIND: ActionKind = ActionKind::fact::<CertificatesRenewal>("certificates.renewal");
 
 fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
     let mut briefing = Briefing::default();
@@ -72,22 +70,16 @@ fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
     briefing
 }
 
-impl Action for CertificatesRenewal {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for CertificatesRenewal {
+    type Output = Briefing;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "summarize the renewal of the certificates".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let found = inspect_each_host(context, &self.hosts, |on_host| self.select.inspect(on_host, observations))?;
-        Ok(json!(write_briefing(&found)))
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Briefing, NotDone> {
+        let found = inspect_each_host(context, &self.hosts, |on_host| self.select.evaluate(on_host, observations))?;
+        Ok(write_briefing(&found))
     }
 }
 

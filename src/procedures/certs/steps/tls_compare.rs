@@ -1,11 +1,10 @@
 //! The action `tls.compare`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::procedures::certs::enable::{Goal, plan_conversion};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, briefing};
+use crate::procedures::certs::enable::{Conversion, Goal, plan_conversion};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Finds the files and settings that the members lack for TLS. Refuses a cluster that cannot be converted. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -36,22 +35,7 @@ pub struct TlsCompare {
     pub client_certs: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<TlsCompare>("tls.compare").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::list("hosts", "The hosts that need any change."),
-    Output::object("bundles", "By host, the path of the CA file to write."),
-    Output::object("certificates", "By host, the `files` for `certificates.make`."),
-    Output::object("renewals", "By host, the `files` for `certificates.renew`."),
-    Output::object("clients", "By host, the settings of the first pass, for `tls.apply`."),
-    Output::object("peers", "By host, the member's `id`, its settings `set`, and its peer URLs `both` and `after`."),
-    Output::text("ca_key", "The location of the CA key, if a certificate must be signed."),
-    Output::SUMMARY,
-    briefing::DIFF,
-    briefing::WARNINGS,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
+pub const KIND: ActionKind = ActionKind::fact::<TlsCompare>("tls.compare");
 
 impl TlsCompare {
     pub fn goal(&self) -> Goal {
@@ -65,20 +49,14 @@ impl TlsCompare {
     }
 }
 
-impl Action for TlsCompare {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for TlsCompare {
+    type Output = Conversion;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find out what the members lack for TLS".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(json!(plan_conversion(self, context, observations)?))
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Conversion, NotDone> {
+        plan_conversion(self, context, observations)
     }
 }

@@ -1,12 +1,15 @@
 //! The action `tls.inherit`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::certificates_make::list_names;
 use crate::op::Observations;
-use crate::procedures::certs::inherit::{TlsSetup, plan_tls_setup};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::procedures::certs::inherit::{Bundle, Issuance, TlsSetup, plan_tls_setup};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Computes the TLS settings and files for a host that has `https://` URLs but no TLS settings. The condition
 /// `tls_available` reports why that is impossible. Read-only.
@@ -18,47 +21,47 @@ pub struct TlsInherit {
     pub like: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<TlsInherit>("tls.inherit").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<TlsInherit>("tls.inherit");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("needed", "The host lacks TLS settings."),
-    Output::object("set", "The `settings` for `etcd.configure`."),
-    Output::object("bundles", "The CA files to write by flag, each with `path` and `content`."),
-    Output::object("certificates", "The certificates to issue by flag, each with `ca`, `ca_key` and `files`."),
-    Output::list("diff", "The lines for `plan.diff`."),
-    Output::list("warnings", "The settings that cannot be copied, and the names that a certificate lacks."),
-];
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct InheritedTls {
+    /// The host lacks TLS settings.
+    needed: bool,
+    /// The `settings` for `etcd.configure`.
+    set: BTreeMap<String, String>,
+    /// The CA files to write by flag, each with `path` and `content`.
+    #[schemars(with = "Value")]
+    bundles: BTreeMap<String, Bundle>,
+    /// The certificates to issue by flag, each with `ca`, `ca_key` and `files`.
+    #[schemars(with = "Value")]
+    certificates: BTreeMap<String, Issuance>,
+    #[serde(flatten)]
+    briefing: Briefing,
+}
 
-impl Action for TlsInherit {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for TlsInherit {
+    type Output = InheritedTls;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "compare the TLS settings with those of the cluster".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let planned = plan_tls_setup(context, self.like.as_deref(), observations);
-        let Ok(Some(setup)) = planned else {
-            let needed = planned.is_err();
-            return Ok(
-                json!({"needed": needed, "set": {}, "bundles": {}, "certificates": {}, "diff": [], "warnings": []}),
-            );
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<InheritedTls, NotDone> {
+        let setup = match plan_tls_setup(context, self.like.as_deref(), observations) {
+            Ok(Some(setup)) => setup,
+            Ok(None) => return Ok(InheritedTls::default()),
+            // The condition `tls_available` refuses the plan and gives the reason.
+            Err(_) => return Ok(InheritedTls { needed: true, ..InheritedTls::default() }),
         };
 
-        Ok(json!({
-            "needed": true,
-            "set": setup.settings,
-            "bundles": setup.files.bundles,
-            "certificates": setup.files.certificates,
-            "diff": format_diff(context, &setup),
-            "warnings": setup.warnings,
-        }))
+        let diff = format_diff(context, &setup);
+        Ok(InheritedTls {
+            needed: true,
+            set: setup.settings,
+            bundles: setup.files.bundles,
+            certificates: setup.files.certificates,
+            briefing: Briefing { diff, warnings: setup.warnings, ..Briefing::default() },
+        })
     }
 }
 

@@ -3,7 +3,6 @@
 mod comparison;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use self::comparison::Comparison;
 use crate::base::hint::etcdops;
@@ -12,7 +11,7 @@ use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{BackupStoreOp, Observations, Query};
 use crate::procedures::keys::command::{RevertFlags, revert};
 use crate::step::effects::BackupEffect;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, briefing, majority, unknown};
+use crate::step::{ActionKind, Effects, Fact, NotDone, StepContext, majority};
 
 /// Compares the keys of a backup with the live cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,34 +63,7 @@ pub struct KeysCompare {
     pub endpoint: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<KeysCompare>("keys.compare").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::number("total", "How many keys differ."),
-    Output::number("added", "The number of keys that the cluster lacks."),
-    Output::number("changed", "The number of keys with a different value."),
-    Output::number("removed", "The number of keys to delete."),
-    Output::number("same", "The number of unchanged keys."),
-    Output::number("leased", "The number of keys skipped because of a lease."),
-    Output::number("written_since", "The number of keys skipped because they were written after `change`."),
-    Output::text("overwrite_command", "With `change`, the command that also reverts those keys."),
-    Output::number("bytes", "The size of the values to write."),
-    Output::bool("kubernetes", "The selection includes Kubernetes objects."),
-    Output::list("without_namespace", "The missing namespaces of restored objects."),
-    Output::bool("objects", "Some values are readable or encrypted Kubernetes objects."),
-    Output::list("terminating", "The terminating namespaces and CRDs in the cluster."),
-    Output::list("terminating_in_backup", "The terminating namespaces and CRDs in the backup."),
-    Output::list("unused_encryption_keys", "The encryption keys that no live value uses."),
-    Output::list("taken_addresses", "The cluster IPs and node ports that other services have."),
-    Output::text("list", "The digest of the list of differences, for `keys.restore`."),
-    Output::text("counts", "The numbers of keys, such as `add 1, change 2, delete 0`."),
-    Output::bool("loses_values", "Keys are overwritten or deleted."),
-    Output::text("skipped", "The warning about the keys that were written after `change`. Empty if there are none."),
-    briefing::DATA_LOSS,
-    briefing::WARNINGS,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
+pub const KIND: ActionKind = ActionKind::fact::<KeysCompare>("keys.compare");
 
 impl KeysCompare {
     fn selection(&self) -> Selection {
@@ -118,35 +90,34 @@ impl KeysCompare {
     }
 }
 
-impl Action for KeysCompare {
-    fn effects(&self) -> Effects {
+impl Fact for KeysCompare {
+    type Output = Comparison;
+
+    fn declare_effects(&self) -> Effects {
         BackupEffect::RefersTo(self.backup.clone()).into()
     }
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("compare keys with those of backup {}", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Comparison, NotDone> {
         if self.backup.is_empty() {
-            return unknown("cannot restore keys: set the parameter `backup` or `file`");
+            return Err(NotDone::Unknown("cannot restore keys: set the parameter `backup` or `file`".to_owned()));
         }
         if self.change.is_some() && (self.revision.is_some() || self.delete_extra || self.undo) {
-            return unknown("cannot combine `change` with `revision`, `delete_extra` or `undo`");
+            let reason = "cannot combine `change` with `revision`, `delete_extra` or `undo`";
+            return Err(NotDone::Unknown(reason.to_owned()));
         }
         let Some(endpoint) = &self.endpoint else {
-            return unknown("cannot restore keys: no voter responds, and writes need quorum");
+            return Err(NotDone::Unknown("cannot restore keys: no voter responds, and writes need quorum".to_owned()));
         };
         // The member that is compared may have diverged.
         if majority::has_alarm(observations.cluster()?) {
-            return unknown(format!(
+            return Err(NotDone::Unknown(format!(
                 "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: {}",
                 etcdops("alarms")
-            ));
+            )));
         }
 
         let found: &KeysCompared = observations.read(&Query::BackupStore(BackupStoreOp::CompareKeys(CompareKeys {
@@ -165,7 +136,7 @@ impl Action for KeysCompare {
         })))?;
         // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
         if found.in_backup == 0 && !self.undo {
-            return unknown(self.nothing_selected());
+            return Err(NotDone::Unknown(self.nothing_selected()));
         }
 
         let flags =
@@ -184,16 +155,16 @@ impl Action for KeysCompare {
                 lines.push(format!("To discard the later writes: {overwrite}"));
             }
             lines.push(format!("To revert only the other keys: {}", command(RevertFlags { partial: true, ..flags })));
-            return unknown(lines.join("\n"));
+            return Err(NotDone::Unknown(lines.join("\n")));
         }
         if found.written_since > 0 && found.added + found.changed + found.removed + found.unchanged == 0 {
             let skipped = found.warnings.first().map_or("", String::as_str);
-            return unknown(format!(
+            return Err(NotDone::Unknown(format!(
                 "cannot undo the change: all its keys were written since. {skipped} To discard those writes: {overwrite}"
-            ));
+            )));
         }
 
         let suspicion = if self.advise { self.find_suspicion(observations) } else { None };
-        Ok(json!(Comparison::new(self, found, overwrite, suspicion.as_deref(), context.run)))
+        Ok(Comparison::new(self, found, &overwrite, suspicion.as_deref(), context.run))
     }
 }

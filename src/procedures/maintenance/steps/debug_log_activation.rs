@@ -1,14 +1,13 @@
 //! The action `debug_log.activation`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::op::{self, Observations};
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides how each host turns on debug logging. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,21 +24,15 @@ pub struct DebugLogActivation {
     pub needs_restart: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<DebugLogActivation>("debug_log.activation").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<DebugLogActivation>("debug_log.activation");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("changes", "etcd runs on at least one of the hosts."),
-    Output::list("live", "The hosts on which etcd changes its level while it runs."),
-    Output::list("restarted", "The hosts that need an override and a restart."),
-    briefing::WARNINGS,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Activation {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Activation {
+    /// etcd runs on at least one of the hosts.
     changes: bool,
+    /// The hosts on which etcd changes its level while it runs.
     live: Vec<String>,
+    /// The hosts that need an override and a restart.
     restarted: Vec<String>,
     #[serde(flatten)]
     briefing: Briefing,
@@ -83,27 +76,21 @@ impl DebugLogActivation {
     }
 }
 
-impl Action for DebugLogActivation {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for DebugLogActivation {
+    type Output = Activation;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "decide how each host turns on debug logging".to_owned()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, _context: &StepContext<'_>, observations: &Observations) -> Result<Activation, NotDone> {
         let mut running = Vec::new();
         for (host, service) in observations.query_hosts(&self.hosts, &op::InspectService) {
             if service?.is_active() {
                 running.push(host.to_owned());
             }
         }
-        Ok(json!(self.plan_activation(&running)))
+        Ok(self.plan_activation(&running))
     }
 }
 
@@ -111,7 +98,6 @@ impl Action for DebugLogActivation {
 mod tests {
     use super::*;
     use crate::op::{CallError, Fault, Observation};
-    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn names(hosts: &[&str]) -> Vec<String> {

@@ -1,13 +1,12 @@
 //! The action `debug_log.deactivation`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::host::service::ServiceState;
 use crate::op::{self, Observations};
 use crate::step::actions::service_inspect::is_debug_until_restart;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides how each host returns to its configured log level. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -21,23 +20,19 @@ pub struct DebugLogDeactivation {
     pub needs_restart: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<DebugLogDeactivation>("debug_log.deactivation").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::list("live", "The hosts on which etcd changes its level while it runs."),
-    Output::list("overridden", "The hosts that have the debug override, or the timer that reverts it."),
-    Output::list("restarted", "The hosts on which etcd logs at debug level until it restarts."),
-    briefing::RESULT,
-];
+pub const KIND: ActionKind = ActionKind::fact::<DebugLogDeactivation>("debug_log.deactivation");
 
 /// The name that `debug-log-on` gives to its override.
 const OVERRIDE: &str = "debug-log";
 
-#[derive(Debug, Default, Serialize)]
-struct Deactivation<'a> {
-    live: Vec<&'a str>,
-    overridden: Vec<&'a str>,
-    restarted: Vec<&'a str>,
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Deactivation {
+    /// The hosts on which etcd changes its level while it runs.
+    live: Vec<String>,
+    /// The hosts that have the debug override, or the timer that reverts it.
+    overridden: Vec<String>,
+    /// The hosts on which etcd logs at debug level until it restarts.
+    restarted: Vec<String>,
     #[serde(flatten)]
     briefing: Briefing,
 }
@@ -82,36 +77,30 @@ impl DebugState {
     }
 }
 
-impl Action for DebugLogDeactivation {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for DebugLogDeactivation {
+    type Output = Deactivation;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "decide how each host turns off debug logging".to_owned()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, _context: &StepContext<'_>, observations: &Observations) -> Result<Deactivation, NotDone> {
         let mut deactivation = Deactivation::default();
         for (host, service) in observations.query_hosts(&self.hosts, &op::InspectService) {
             let state = DebugState::from_service(service?, self.needs_restart.iter().any(|name| name == host));
             if state.can_change_live() {
-                deactivation.live.push(host);
+                deactivation.live.push(host.to_owned());
             }
             if state.needs_override_removal() {
-                deactivation.overridden.push(host);
+                deactivation.overridden.push(host.to_owned());
             }
             if state.needs_restart() {
-                deactivation.restarted.push(host);
+                deactivation.restarted.push(host.to_owned());
             }
         }
 
         deactivation.briefing.result = format!("Turned off debug logging on {}", self.hosts.join(", "));
-        Ok(json!(deactivation))
+        Ok(deactivation)
     }
 }
 

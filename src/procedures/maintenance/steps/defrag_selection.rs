@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::op::Observations;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides which members are defragmented, and which are skipped. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -34,43 +33,33 @@ pub struct DefragSelection {
     pub expected: String,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<DefragSelection>("defrag.selection").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<DefragSelection>("defrag.selection");
 
-const OUTPUT: &[Output] = &[
-    Output::number("min_gain", "The percentage of reclaimable space that a member needs."),
-    Output::list("skipped", "The members with less reclaimable space."),
-    Output::list("learners", "The learners to stop and defragment offline."),
-    Output::list("measured", "The hosts whose free disk space is known."),
-    Output::list("checked", "Those of them whose member has enough reclaimable space."),
-    Output::list("compaction_order", "The members in the order in which they receive a compaction."),
-    Output::object(
-        "compactions",
-        "For each member, `keep` for `etcd.compact`, and the hosts that are `checked` first.",
-    ),
-    Output::text("no_gain", "A message if nothing is done because there is too little to reclaim. Otherwise empty."),
-    Output::text("no_access", "A message if nothing is done and a learner cannot be stopped. Otherwise empty."),
-    briefing::WARNINGS,
-    briefing::INCOMPLETE,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
-
-#[derive(Debug, Serialize)]
-struct Selection {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Selection {
+    /// The percentage of reclaimable space that a member needs.
     min_gain: i64,
+    /// The members with less reclaimable space.
     skipped: Vec<String>,
+    /// The learners to stop and defragment offline.
     learners: Vec<String>,
+    /// The hosts whose free disk space is known.
     measured: Vec<String>,
+    /// Those of them whose member has enough reclaimable space.
     checked: Vec<String>,
+    /// The members in the order in which they receive a compaction.
     compaction_order: Vec<String>,
+    /// For each member, `keep` for `etcd.compact`, and the hosts that are `checked` first.
     compactions: BTreeMap<String, Compaction>,
+    /// A message if nothing is done because there is too little to reclaim. Otherwise empty.
     no_gain: String,
+    /// A message if nothing is done and a learner cannot be stopped. Otherwise empty.
     no_access: String,
     #[serde(flatten)]
     briefing: Briefing,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 struct Compaction {
     /// The number of revisions that are left for the compactions of later members.
     keep: usize,
@@ -301,20 +290,14 @@ fn list_selectors(candidates: &[&Candidate]) -> Vec<String> {
     candidates.iter().map(|candidate| candidate.member.selector()).collect()
 }
 
-impl Action for DefragSelection {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for DefragSelection {
+    type Output = Selection;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "select the members to defragment".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Selection, NotDone> {
         let all_members: Vec<ExpectedMember> = serde_json::from_str(&self.expected)
             .map_err(|error| format!("`expected` is not a list of members: {error}"))?;
 
@@ -324,7 +307,7 @@ impl Action for DefragSelection {
             let member = member.ok_or_else(|| format!("`{selector}` is not an item of `cluster.members`"))?;
             candidates.push(Candidate::inspect(member.clone(), context, observations));
         }
-        Ok(json!(self.select_members(&candidates, &all_members)))
+        Ok(self.select_members(&candidates, &all_members))
     }
 }
 

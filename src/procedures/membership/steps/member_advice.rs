@@ -1,14 +1,13 @@
 //! The action `member.advice`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::planned_member::{PlannedMember, strip_scheme};
 use crate::base::hint::etcdops;
 use crate::host::service::{ActiveState, ServiceState};
 use crate::op::Observations;
-use crate::step::briefing::{Briefing, NEXT_STEPS, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Warns if a member may not need to be replaced, and lists what to update if its address changes. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -27,22 +26,16 @@ pub struct MemberAdvice {
     pub client_url: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberAdvice>("member.advice").with_outputs(&[WARNINGS, NEXT_STEPS]);
+pub const KIND: ActionKind = ActionKind::fact::<MemberAdvice>("member.advice");
 
-impl Action for MemberAdvice {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for MemberAdvice {
+    type Output = Briefing;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("check whether {} needs to be replaced", self.name)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Briefing, NotDone> {
         // Also ask the host, because a firewall may block only this machine from the client port. The removal warns if
         // the host is unreachable.
         let host = self.member.host.as_ref().filter(|host| !context.dead_hosts.contains(host));
@@ -51,7 +44,7 @@ impl Action for MemberAdvice {
         let mut briefing = Briefing::default();
         briefing.warnings.extend(self.question_replacement(service));
         self.add_address_changes(&mut briefing);
-        Ok(json!(briefing))
+        Ok(briefing)
     }
 }
 

@@ -1,14 +1,13 @@
 //! The action `member.joining`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::old_data_place::OldDataPlace;
 use super::service_unused::runs_unused_etcd;
 use crate::op::Observations;
 use crate::step::actions::service_inspect::{is_data_dir_empty, max_learners, member_name, read_startup_limit};
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides how a host joins the cluster, and what happens to its old data. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -48,30 +47,7 @@ pub struct MemberJoining {
     pub running: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<MemberJoining>("member.joining").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::text("name", "The name of the new member."),
-    Output::text("role", "`learner` or `voter`."),
-    Output::bool("needs_promotion", "The member joins as a learner."),
-    Output::number("max_learners", "How many learners the cluster accepts at a time."),
-    Output::bool("is_dialled", "Members may already connect to the host's peer port."),
-    Output::bool("runs_unused_etcd", "The host runs the etcd that its package has started."),
-    Output::bool("stops_etcd", "etcd must be stopped and fenced first."),
-    Output::bool("renames_data_dir", "The data directory is renamed, if it exists."),
-    Output::bool("sends_data", "The old data moves to another host."),
-    Output::bool("stores_data", "The old data moves to the backup store."),
-    Output::list("leaving", "The host if its old data moves away, for the condition `disk`."),
-    Output::text("kept_on", "The host in `old_data_to`, or none."),
-    Output::text("kept_in", "The directory in `old_data_to`, or none."),
-    Output::list("old_data_warnings", "What happens to the old data, for `plan.warn`."),
-    Output::list("diverged", "The IDs of the voters that must not lead while the member receives its data."),
-    Output::bool("verifies_data", "The voters' data is in doubt, so the new member is compared with the majority."),
-    Output::number(
-        "ready_within",
-        "The seconds that a static pod needs for its first start, or none if it has enough.",
-    ),
-];
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<MemberJoining>("member.joining");
 
 /// The name that etcd takes if none is set.
 const DEFAULT_NAME: &str = "default";
@@ -80,30 +56,47 @@ const TRANSFER_RATE: u64 = 4 << 20;
 /// The seconds that a static pod gets to receive a large database.
 const EXTENDED_STARTUP_LIMIT: u64 = 3600;
 
-#[derive(Debug, Serialize)]
-struct Joining {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Joining {
+    /// The name of the new member.
     name: String,
+    /// `learner` or `voter`.
     role: &'static str,
+    /// The member joins as a learner.
     needs_promotion: bool,
+    /// How many learners the cluster accepts at a time.
     max_learners: u64,
+    /// Members may already connect to the host's peer port.
     is_dialled: bool,
+    /// The host runs the etcd that its package has started.
     runs_unused_etcd: bool,
+    /// etcd must be stopped and fenced first.
     stops_etcd: bool,
     #[serde(flatten)]
     old_data: OldData,
+    /// The IDs of the voters that must not lead while the member receives its data.
     diverged: Vec<String>,
+    /// The voters' data is in doubt, so the new member is compared with the majority.
     verifies_data: bool,
+    /// The seconds that a static pod needs for its first start, or none if it has enough.
     ready_within: Option<u64>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
 struct OldData {
+    /// The data directory is renamed, if it exists.
     renames_data_dir: bool,
+    /// The old data moves to another host.
     sends_data: bool,
+    /// The old data moves to the backup store.
     stores_data: bool,
+    /// The host if its old data moves away, for the condition `disk`.
     leaving: Vec<String>,
+    /// The host in `old_data_to`, or none.
     kept_on: Option<String>,
+    /// The directory in `old_data_to`, or none.
     kept_in: Option<String>,
+    /// What happens to the old data, for `plan.warn`.
     #[serde(rename = "old_data_warnings")]
     warnings: Vec<String>,
 }
@@ -116,20 +109,14 @@ struct Joiner<'a> {
     runs_unused_etcd: bool,
 }
 
-impl Action for MemberJoining {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for MemberJoining {
+    type Output = Joining;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "decide how the host joins".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Joining, NotDone> {
         let host = context.host_name();
         let majority = Majority::from_observations(observations);
         let max_learners = self.read_learner_limit(context, observations);
@@ -141,7 +128,7 @@ impl Action for MemberJoining {
         let needs_promotion = self.needs_promotion(host);
         let outsiders: Vec<String> = majority.iter().flat_map(Majority::outsiders).map(|id| id.to_string()).collect();
 
-        Ok(json!(Joining {
+        Ok(Joining {
             name: self.choose_name(host, &member_name(service, context)),
             role: if needs_promotion { "learner" } else { "voter" },
             needs_promotion,
@@ -153,7 +140,7 @@ impl Action for MemberJoining {
             diverged: self.list_diverged_voters(&outsiders),
             verifies_data: majority.is_some(),
             ready_within: self.extend_startup_limit(read_startup_limit(service)),
-        }))
+        })
     }
 }
 

@@ -1,7 +1,6 @@
 //! The action `member.removal`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::planned_member::PlannedMember;
 use crate::base::hint::etcdops;
@@ -9,8 +8,8 @@ use crate::host::service::ServiceState;
 use crate::op::Observations;
 use crate::step::actions::service_inspect::{describe_missing_unit, is_data_dir_empty};
 use crate::step::api_server::{ApiServer, list_node_replacement_steps};
-use crate::step::briefing::{Briefing, NEXT_STEPS, RESULT};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Decides what happens on the host of a member that is removed, and what is left to the operator. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -32,32 +31,27 @@ pub struct MemberRemoval {
     pub running: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberRemoval>("member.removal").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<MemberRemoval>("member.removal");
 
-const OUTPUT: &[Output] = &[
-    Output::text("name", "The member's name, or else its host or its ID."),
-    Output::bool("fences", "etcd is stopped and fenced on the member's host."),
-    Output::list("fenced_hosts", "That host, or nothing without `fences`."),
-    Output::list("with_dependents", "That host if its member is up and other units depend on it, or nothing."),
-    Output::bool("renames", "Neither `abandon` nor `keep_data` keeps the data in place."),
-    Output::text("data_dir", "The data directory to rename, or none."),
-    Output::text("wal_dir", "The WAL directory to rename, or none."),
-    Output::list("host_warnings", "What cannot be done on the host, for `plan.warn`."),
-    Output::bool("tells", "The new member list is shown."),
-    RESULT,
-    NEXT_STEPS,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Removal {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Removal {
+    /// The member's name, or else its host or its ID.
     name: String,
+    /// etcd is stopped and fenced on the member's host.
     fences: bool,
+    /// That host, or nothing without `fences`.
     fenced_hosts: Vec<String>,
+    /// That host if its member is up and other units depend on it, or nothing.
     with_dependents: Vec<String>,
+    /// Neither `abandon` nor `keep_data` keeps the data in place.
     renames: bool,
+    /// The data directory to rename, or none.
     data_dir: Option<String>,
+    /// The WAL directory to rename, or none.
     wal_dir: Option<String>,
+    /// What cannot be done on the host, for `plan.warn`.
     host_warnings: Vec<String>,
+    /// The new member list is shown.
     tells: bool,
     #[serde(flatten)]
     briefing: Briefing,
@@ -74,23 +68,17 @@ enum HostState<'a> {
     Inspected(&'a str, &'a ServiceState),
 }
 
-impl Action for MemberRemoval {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for MemberRemoval {
+    type Output = Removal;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("decide how to remove {}", self.member.label())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Removal, NotDone> {
         let host = self.inspect_host(context, observations);
         let loses_node = self.may_lose_node(host) && self.has_api_server(context, observations);
-        Ok(json!(self.decide(host, loses_node)))
+        Ok(self.decide(host, loses_node))
     }
 }
 

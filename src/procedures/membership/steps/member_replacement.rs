@@ -1,7 +1,6 @@
 //! The action `member.replacement`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::member_order::{ChosenOrder, MemberOrder};
 use super::old_data_place::OldDataPlace;
@@ -9,10 +8,10 @@ use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::op::Observations;
-use crate::step::briefing::{Briefing, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, membership};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext, membership};
 
-/// Decides the steps of a replacement, in the order that `member.order` chooses. Read-only.
+/// Decides the steps of a replacement, and whether the new member joins before the old one is removed. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberReplacement {
@@ -32,40 +31,35 @@ pub struct MemberReplacement {
     pub member_hosts: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberReplacement>("member.replacement").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<MemberReplacement>("member.replacement");
 
-const OUTPUT: &[Output] = &[
-    Output::text("name", "The old member's name if it is unique, or else its host or its ID."),
-    Output::text("label", "The old member's name even if it is not unique, or else its host or its ID."),
-    Output::text("destination", "The new member's host, for the title."),
-    Output::text("why", "The reason for the order."),
-    Output::bool("has_diverged", "The old member's data differs from the majority's."),
-    Output::list("old_data_hosts", "The hosts whose data directories are given up."),
-    Output::bool("configures_early", "The new host is configured before the old member is removed."),
-    Output::text("initial_cluster", "The new member's `initial-cluster` after the removal."),
-    Output::bool("removes_first", "The old member is removed before the new one joins."),
-    Output::bool("removes_last", "The old member is removed after the new one has joined."),
-    Output::bool("is_same_host", "The new member runs on the host of the old one."),
-    Output::bool("keeps_data", "The removal leaves the data in place, because the join moves it to another host."),
-    Output::text("command", "The command of this replacement, for hints."),
-    WARNINGS,
-    RESULT,
-];
-
-#[derive(Debug, Serialize)]
-struct Replacement {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Replacement {
+    /// The old member's name if it is unique, or else its host or its ID.
     name: String,
+    /// The old member's name even if it is not unique, or else its host or its ID.
     label: String,
+    /// The new member's host, for the title.
     destination: String,
+    /// The reason for the order.
     why: String,
+    /// The old member's data differs from the majority's.
     has_diverged: bool,
+    /// The hosts whose data directories are given up.
     old_data_hosts: Vec<String>,
+    /// The new host is configured before the old member is removed.
     configures_early: bool,
+    /// The new member's `initial-cluster` after the removal.
     initial_cluster: String,
+    /// The old member is removed before the new one joins.
     removes_first: bool,
+    /// The old member is removed after the new one has joined.
     removes_last: bool,
+    /// The new member runs on the host of the old one.
     is_same_host: bool,
+    /// The removal leaves the data in place, because the join moves it to another host.
     keeps_data: bool,
+    /// The command of this replacement, for hints.
     command: String,
     #[serde(flatten)]
     briefing: Briefing,
@@ -96,24 +90,18 @@ impl OldMember {
     }
 }
 
-impl Action for MemberReplacement {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for MemberReplacement {
+    type Output = Replacement;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("decide how to replace {}", self.member)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Replacement, NotDone> {
         let order =
             MemberOrder { member: self.member.clone(), host: self.host.clone() }.choose(context, observations)?;
         let old = self.find_old_member(context, &membership::require_member_list(observations)?.model())?;
-        Ok(json!(self.decide(&old, order)))
+        Ok(self.decide(&old, order))
     }
 }
 

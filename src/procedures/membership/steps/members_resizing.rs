@@ -1,14 +1,14 @@
 //! The action `members.resizing`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::base::humanize::format_count;
 use crate::base::sort::StableSort;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::op::Observations;
-use crate::step::briefing::{Briefing, RESULT};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Chooses the members to promote, add and remove, so that the cluster has a number of voters. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,37 +33,33 @@ pub struct MembersResizing {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MembersResizing>("members.resizing").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<MembersResizing>("members.resizing");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("is_settled", "The cluster has the desired voters, and no learner."),
-    Output::bool("proceeds", "Something must change, and the condition `spares` allows it."),
-    Output::bool("changes_voters", "The number of voters changes."),
-    Output::list("idle", "The IDs of the learners to remove."),
-    Output::list("promoted", "The IDs of the learners to promote."),
-    Output::list("joining", "The hosts that join."),
-    Output::list("leaving", "The IDs of the voters to remove, in order."),
-    Output::list("free", "The hosts that could join, for the condition `spares`."),
-    Output::number("needed", "The number of hosts that must join."),
-    Output::list("silent", "The IDs of the learners that have started but are not up."),
-    Output::list("unreachable", "The unreachable hosts of members that were added but never started."),
-    Output::list("client_urls", "The client URLs of the present voters, for `members.tell`."),
-    RESULT,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Resizing {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Resizing {
+    /// The cluster has the desired voters, and no learner.
     is_settled: bool,
+    /// Something must change, and the condition `spares` allows it.
     proceeds: bool,
+    /// The number of voters changes.
     changes_voters: bool,
+    /// The IDs of the learners to remove.
     idle: Vec<String>,
+    /// The IDs of the learners to promote.
     promoted: Vec<String>,
+    /// The hosts that join.
     joining: Vec<String>,
+    /// The IDs of the voters to remove, in order.
     leaving: Vec<String>,
+    /// The hosts that could join, for the condition `spares`.
     free: Vec<String>,
+    /// The number of hosts that must join.
     needed: usize,
+    /// The IDs of the learners that have started but are not up.
     silent: Vec<String>,
+    /// The unreachable hosts of members that were added but never started.
     unreachable: Vec<String>,
+    /// The client URLs of the present voters, for `members.tell`.
     client_urls: Vec<String>,
     #[serde(flatten)]
     briefing: Briefing,
@@ -84,20 +80,14 @@ enum LearnerState<'a> {
     UnstartedOnUnknownHost,
 }
 
-impl Action for MembersResizing {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for MembersResizing {
+    type Output = Resizing;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "choose the members to add and to remove".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Resizing, NotDone> {
         let observed = observations.cluster()?;
 
         let mut learners = Vec::new();
@@ -111,7 +101,7 @@ impl Action for MembersResizing {
             let size = format_count(self.to as u64, "member", "members");
             resizing.briefing.result = format!("Resized {} to {size}", context.cluster.name);
         }
-        Ok(json!(resizing))
+        Ok(resizing)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::address::{Address, parse_url};
@@ -11,7 +10,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::{LISTEN_PEER_URLS, accepts_connections_to, matches_host};
 use crate::host::settings::next_start::{LISTENERS, Listener, listeners_conflict};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, unknown};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -24,13 +23,17 @@ pub struct ServiceListen {
     pub peer_url: String,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceListen>("service.listen").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<ServiceListen>("service.listen");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("changes", "`listen-peer-urls` must change."),
-    Output::text("both", "The value during the change, which covers the old and the new URL."),
-    Output::text("after", "The value after the change."),
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct ListenUrls {
+    /// `listen-peer-urls` must change.
+    changes: bool,
+    /// The value during the change, which covers the old and the new URL.
+    both: String,
+    /// The value after the change.
+    after: String,
+}
 
 /// Returns the listen URLs for the time when both peer URLs must work, and those for afterwards. Returns `None` if the
 /// current ones already serve the new peer URL.
@@ -100,23 +103,17 @@ fn other_listeners(service: &ServiceState) -> Vec<(&'static str, Address)> {
     places.collect()
 }
 
-impl Action for ServiceListen {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for ServiceListen {
+    type Output = ListenUrls;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("find out whether etcd listens for {}", self.peer_url)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<ListenUrls, NotDone> {
         let service = observations.service(context.host_name())?;
         if let Some(reason) = &service.process.read_error {
-            return unknown(reason.clone());
+            return Err(NotDone::Unknown(reason.clone()));
         }
         let now = service.setting(LISTEN_PEER_URLS).unwrap_or(DEFAULT);
         if self.peer_url.starts_with("https://") && !now.contains("https://") {
@@ -129,8 +126,8 @@ impl Action for ServiceListen {
         let own = service.start_environment.addresses.as_deref();
         let others = other_listeners(service);
         Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(NotDone::Conflict)? {
-            Some((both, after)) => json!({ "changes": true, "both": both, "after": after }),
-            None => json!({ "changes": false, "both": now, "after": now }),
+            Some((both, after)) => ListenUrls { changes: true, both, after },
+            None => ListenUrls { changes: false, both: now.to_owned(), after: now.to_owned() },
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::remains::Remains;
 use crate::backup_list::{BackupList, Lineage, StoredBackup};
@@ -14,14 +14,20 @@ use crate::etcd_files::{ClientData, Manifest};
 use crate::findings::login::etcdctl_argv;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
+use crate::step::StepContext;
 use crate::step::api_server::list_node_replacement_steps;
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, WARNINGS};
-use crate::step::{Output, StepContext};
+use crate::step::briefing::{Briefing, NextStep};
 
-pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
-pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
-pub(super) const LOST_AUTHENTICATION: Output =
-    Output::text("lost_authentication", "The evidence that the restore disables authentication, or none.");
+/// The outputs that all recoveries share.
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub(super) struct RecoveryTexts {
+    /// The loss and the warnings as one paragraph.
+    loss: String,
+    /// The loss and the next steps as one paragraph.
+    afterwards: String,
+    #[serde(flatten)]
+    pub(super) briefing: Briefing,
+}
 
 fn format_as_sentence(step: &NextStep) -> String {
     if step.command.is_empty() { step.text.clone() } else { format!("{}: {}.", step.text, step.command) }
@@ -35,7 +41,7 @@ pub(super) struct RecoveryBriefing<'a> {
     warnings: Vec<String>,
     next_steps: Vec<NextStep>,
     pub(super) has_patroni: bool,
-    /// The value of [`LOST_AUTHENTICATION`].
+    /// The evidence that authentication is enabled now, if the restore disables it.
     pub(super) lost_authentication: Option<String>,
 }
 
@@ -60,8 +66,8 @@ impl<'a> RecoveryBriefing<'a> {
         self.next_steps.push(NextStep::new(text, command));
     }
 
-    /// Adds the outputs that all recoveries share to those of a fact.
-    pub(super) fn add_to(self, mut output: Value) -> Value {
+    /// `result` is the sentence after a successful run.
+    pub(super) fn into_texts(self, result: String) -> RecoveryTexts {
         let summary = self.loss.summary();
         let loss_sentence = format!("Data loss: {}.", if summary.is_empty() { "none" } else { &summary });
 
@@ -70,12 +76,17 @@ impl<'a> RecoveryBriefing<'a> {
         let mut with_next_steps = vec![loss_sentence];
         with_next_steps.extend(self.next_steps.iter().map(format_as_sentence));
 
-        output[LOSS.name] = json!(with_warnings.join(" "));
-        output[AFTERWARDS.name] = json!(with_next_steps.join(" "));
-        output[DATA_LOSS.name] = json!(summary);
-        output[WARNINGS.name] = json!(self.warnings);
-        output[NEXT_STEPS.name] = json!(self.next_steps);
-        output
+        RecoveryTexts {
+            loss: with_warnings.join(" "),
+            afterwards: with_next_steps.join(" "),
+            briefing: Briefing {
+                data_loss: summary,
+                warnings: self.warnings,
+                result,
+                next_steps: self.next_steps,
+                ..Briefing::default()
+            },
+        }
     }
 
     /// The warnings for a backup that replaces all data. `copy_of`: the host from whose data it was just made.

@@ -1,11 +1,10 @@
 //! The action `control_plane.inspect`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::api_server::{ApiServer, list_node_replacement_steps};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::api_server::ApiServer;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -18,43 +17,25 @@ pub struct ControlPlaneInspect {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub members: Vec<String>,
-    /// The hosts that lose their member, for `next_steps`.
-    #[serde(default)]
-    pub departed: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<ControlPlaneInspect>("control_plane.inspect").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<ControlPlaneInspect>("control_plane.inspect");
 
-const OUTPUT: &[Output] = &[
-    Output::list("hosts", "The hosts with such an API server."),
-    Output::list(
-        "next_steps",
-        "How to replace the `departed` nodes, for `plan.next_step`. Empty without an API server.",
-    ),
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct ControlPlane {
+    /// The hosts with such an API server.
+    hosts: Vec<String>,
+}
 
-impl Action for ControlPlaneInspect {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for ControlPlaneInspect {
+    type Output = ControlPlane;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find the API servers that are static pods".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let hosts = find_api_server_hosts(context, observations, &self.among, &self.members);
-
-        let mut steps = Vec::new();
-        if !hosts.is_empty() && !self.departed.is_empty() {
-            steps = list_node_replacement_steps(&self.departed);
-        }
-
-        Ok(json!({ "hosts": hosts, "next_steps": steps }))
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<ControlPlane, NotDone> {
+        Ok(ControlPlane { hosts: find_api_server_hosts(context, observations, &self.among, &self.members) })
     }
 }
 

@@ -2,11 +2,6 @@
 
 use serde::Serialize;
 
-use crate::step::Output;
-
-pub(super) const FORCED_SETTINGS: Output =
-    Output::object("forced_settings", "The settings for the start with force-new-cluster.");
-
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct ForcedSettings {

@@ -1,7 +1,6 @@
 //! Decides which leases a recovery revokes, and describes the leased keys for its plan.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::briefing::RecoveryBriefing;
 use super::patroni::{self, Decision, LastState};
@@ -12,10 +11,7 @@ use crate::base::printable::escape_line;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
-use crate::step::{NotDone, Output};
-
-pub(super) const REVOKE: Output =
-    Output::object("revoke", "The revocations for `etcd.revoke_leases`, or none if there are none.");
+use crate::step::NotDone;
 
 /// The largest number of locks that a plan names.
 const MAX_LOCKS: usize = 4;
@@ -122,9 +118,9 @@ impl LeasePlan {
         }
     }
 
-    /// The output [`REVOKE`].
-    pub(super) fn revoke(&self) -> Value {
-        if self.revocation.is_empty() { Value::Null } else { json!(self.revocation) }
+    /// The changes for `etcd.revoke_leases`, or `None` if that step is not needed.
+    pub(super) fn revoke(&self) -> Option<Revocation> {
+        if self.revocation.is_empty() { None } else { Some(self.revocation.clone()) }
     }
 
     /// Whether the plan has nothing to do and nothing to say.
@@ -211,7 +207,7 @@ mod tests {
             let plan = plan(revoke, true);
             let text = plan.warnings.join(" ");
             assert_eq!(plan.revocation.leases, leases);
-            assert_eq!(plan.revoke().is_null(), revoke == Revoke::None);
+            assert_eq!(plan.revoke().is_none(), revoke == Revoke::None);
             assert!(text.contains("/service/demo/leader (pg1)") && text.contains("/app/session"), "{text}");
         }
     }
@@ -219,7 +215,7 @@ mod tests {
     #[test]
     fn a_recovery_without_loss_revokes_only_on_request() {
         let unasked = plan(Revoke::Locks, false);
-        assert!(unasked.revoke().is_null() && unasked.warnings.is_empty());
+        assert!(unasked.revoke().is_none() && unasked.warnings.is_empty());
         assert_eq!(plan(Revoke::All, false).revocation.leases, [1, 2, 3]);
     }
 }

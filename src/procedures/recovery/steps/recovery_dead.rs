@@ -1,13 +1,13 @@
 //! The action `recovery.dead`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::backup_list::StoredBackup;
 use crate::cluster::member::Member;
 use crate::cluster::observed::LastKnownState;
 use crate::op::{self, DataDirState, Observations};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Finds the members on hosts declared dead, and whether they could form a quorum. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,47 +24,42 @@ pub struct RecoveryDead {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryDead>("recovery.dead").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryDead>("recovery.dead");
 
-const OUTPUT: &[Output] = &[
-    Output::list(
-        "members",
-        "The members from all data directories and the last known state. They supply addresses that the inventory lacks.",
-    ),
-    Output::bool("quorum", "The dead hosts alone would have a quorum, according to any source."),
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct DeadMembers {
+    /// The members from all data directories and the last known state. They supply addresses that the inventory lacks.
+    #[schemars(with = "Vec<Value>")]
+    members: Vec<Member>,
+    /// The dead hosts alone would have a quorum, according to any source.
+    quorum: bool,
+}
 
-impl Action for RecoveryDead {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryDead {
+    type Output = DeadMembers;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find the members of hosts that are declared dead".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<DeadMembers, NotDone> {
         let data_dirs = observations.query_hosts(&self.copies_on, &op::ReadDataDir);
         let data_dirs = data_dirs.iter().filter_map(|(_, data_dir)| data_dir.ok());
         let backup = self.backup.as_ref().and_then(|name| observations.backup_list().ok()?.find(name));
 
-        let mut members: Vec<&Member> = Vec::new();
+        let mut members: Vec<Member> = Vec::new();
         for member in self.known.members.iter().chain(data_dirs.clone().flat_map(|data_dir| &data_dir.members)) {
-            if !members.contains(&member) {
-                members.push(member);
+            if !members.contains(member) {
+                members.push(member.clone());
             }
         }
         if members.is_empty()
             && let Some(backup) = backup
         {
-            members.extend(&backup.manifest.content.members);
+            members.extend_from_slice(&backup.manifest.content.members);
         }
 
-        Ok(json!({ "members": members, "quorum": have_quorum(context, &self.known, backup, data_dirs) }))
+        Ok(DeadMembers { members, quorum: have_quorum(context, &self.known, backup, data_dirs) })
     }
 }
 

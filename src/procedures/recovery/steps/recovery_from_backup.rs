@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::briefing::{AFTERWARDS, LOSS, LOST_AUTHENTICATION, RecoveryBriefing};
+use super::briefing::{RecoveryBriefing, RecoveryTexts};
 use super::builders::has_tool;
-use super::leases::{self, LeasePlan, REVOKE, Revoke};
+use super::leases::{self, LeasePlan, Revoke};
 use super::patroni::LastState;
-use super::remains::{HostRemains, Remains};
+use super::remains::{HostRemains, Remains, to_owned_names};
 use super::restore_loss::compute_loss;
 use super::revisions::Revisions;
 use super::upload_route::{Comparison, Upload};
@@ -21,6 +21,7 @@ use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::cluster::observed::LastKnownState;
 use crate::cluster::version::Version;
 use crate::etcd_files::ClientData;
+use crate::etcd_files::revocation::Revocation;
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
@@ -28,8 +29,7 @@ use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -79,59 +79,69 @@ pub struct RecoveryFromBackup {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryFromBackup>("recovery.from_backup").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryFromBackup>("recovery.from_backup");
 
 const KUBEADM_CA: &str = "/etc/kubernetes/pki/ca.crt";
 
-const OUTPUT: &[Output] = &[
-    Output::list("stopped", "The new members, and other hosts that could serve old data."),
-    Output::list("restored", "The members that get the backup."),
-    Output::list("joiners", "The other members, which join afterwards."),
-    Output::list("other_data", "The hosts outside `restored` whose data directory is renamed."),
-    Output::list("other_logs", "Those of them that have a separate WAL."),
-    Output::list("leaving", "The members whose old data moves to another host or to the backup store."),
-    Output::bool("builds_first", "The new data directories are built before etcd is stopped, next to the old ones."),
-    Output::list("sent_away", "The hosts of `restored` whose old data moves to another host."),
-    Output::list("stored", "The hosts of `restored` whose old data moves to the backup store."),
-    Output::text("old_data_to", "Where the old data of `joiners` goes: `backups`, `HOST:PATH`, or empty."),
-    Output::text("space_hint", "The advice if a disk is too small."),
-    Output::list("able", "All members."),
-    Output::text("helper", "Always none."),
-    Output::bool("lent", "Always false."),
-    Output::bool("build", "A host of `restored` has no fitting restore tool, so etcdops builds the data."),
-    Output::list("newcomers", "The hosts of `restored` that must be configured."),
-    Output::bool("in_turn", "The members must start one after another."),
-    Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
-    Output::number("bump", "The amount by which the restore raises the revision."),
-    Output::number("revision", "The revision after the restore."),
-    Output::text("v2_host", "The member through which the backup's v2 keys are written, or none."),
-    Output::bool("pause_patroni", "Those keys include a Patroni cluster, which is paused."),
-    LOST_AUTHENTICATION,
-    REVOKE,
-    DATA_LOSS,
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-    LOSS,
-    AFTERWARDS,
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct RestoreRoles {
+    /// The new members, and other hosts that could serve old data.
+    stopped: Vec<String>,
+    /// The members that get the backup.
+    restored: Vec<String>,
+    /// The other members, which join afterwards.
+    joiners: Vec<String>,
+    /// The hosts outside `restored` whose data directory is renamed.
+    other_data: Vec<String>,
+    /// Those of them that have a separate WAL.
+    other_logs: Vec<String>,
+    /// The members whose old data moves to another host or to the backup store.
+    leaving: Vec<String>,
+    /// The new data directories are built before etcd is stopped, next to the old ones.
+    builds_first: bool,
+    /// The hosts of `restored` whose old data moves to another host.
+    sent_away: Vec<String>,
+    /// The hosts of `restored` whose old data moves to the backup store.
+    stored: Vec<String>,
+    /// Where the old data of `joiners` goes: `backups`, `HOST:PATH`, or empty.
+    old_data_to: String,
+    /// The advice if a disk is too small.
+    space_hint: &'static str,
+    /// A host of `restored` has no fitting restore tool, so etcdops builds the data.
+    build: bool,
+    /// The hosts of `restored` that must be configured.
+    newcomers: Vec<String>,
+    /// The members must start one after another.
+    in_turn: bool,
+    /// The `initial-cluster` of the new cluster.
+    initial_cluster: String,
+    /// The amount by which the restore raises the revision.
+    bump: u64,
+    /// The revision after the restore.
+    revision: u64,
+    /// The member through which the backup's v2 keys are written, or none.
+    v2_host: Option<String>,
+    /// Those keys include a Patroni cluster, which is paused.
+    pause_patroni: bool,
+    /// The evidence that the restore disables authentication, or none.
+    lost_authentication: Option<String>,
+    /// The revocations for `etcd.revoke_leases`, or none if there are none.
+    #[schemars(with = "Value")]
+    revoke: Option<Revocation>,
+    #[serde(flatten)]
+    texts: RecoveryTexts,
+}
 
-impl Action for RecoveryFromBackup {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryFromBackup {
+    type Output = RestoreRoles;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("find out what a restore of {} needs and loses", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<RestoreRoles, NotDone> {
         if let Some(dead) = self.members.iter().find(|host| context.dead_hosts.contains(host)) {
-            return conflict(recovery_dead::describe_dead_member(dead));
+            return Err(NotDone::Conflict(recovery_dead::describe_dead_member(dead)));
         }
 
         let remains = Remains::query(context, observations)?;
@@ -291,7 +301,7 @@ impl<'a> Restoration<'a> {
         Ok(LeasePlan::new(&leased, self.wanted.leases, !self.loss.is_nothing(), &last))
     }
 
-    fn output(&self, observations: &Observations) -> Probe {
+    fn output(&self, observations: &Observations) -> Result<RestoreRoles, NotDone> {
         let mut briefing = RecoveryBriefing::new(self.context, &self.remains, &self.loss);
         self.add_backup_warnings(&mut briefing);
         self.warn_of_single_upload(&mut briefing);
@@ -320,33 +330,32 @@ impl<'a> Restoration<'a> {
         let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving_first, self.wanted.old_data_on.as_deref());
 
         let lost_authentication = briefing.lost_authentication.take();
-        Ok(briefing.add_to(json!({
-            "lost_authentication": lost_authentication,
-            "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
-            "restored": self.without_joiners(self.members()),
-            "joiners": self.joiners(),
-            "other_data": other_data,
-            "other_logs": other_logs,
-            "leaving": leaving,
-            "builds_first": leaving_first.is_empty(),
-            "sent_away": sent_away,
-            "stored": stored,
-            "old_data_to": self.format_old_data_place(),
-            "space_hint": suggest_more_space(&leaving),
-            "able": self.wanted.members,
-            "helper": null,
-            "lent": false,
-            "build": !all_have_tools,
-            "newcomers": self.without_joiners(self.newcomers()),
-            "in_turn": self.must_start_in_turn(),
-            "initial_cluster": entries.join(","),
-            "bump": self.revisions.bump,
-            "revision": self.revisions.after,
-            "v2_host": self.v2.as_ref().and_then(|v2| v2.host),
-            "pause_patroni": self.v2.as_ref().is_some_and(|v2| v2.pauses_patroni),
-            "revoke": lease_plan.revoke(),
-            "result": format!("Restored {} at revision {}", self.context.cluster.name, self.revisions.after),
-        })))
+        let result = format!("Restored {} at revision {}", self.context.cluster.name, self.revisions.after);
+
+        Ok(RestoreRoles {
+            stopped: to_owned_names(self.members().chain(self.others())),
+            restored: to_owned_names(self.without_joiners(self.members())),
+            joiners: to_owned_names(self.joiners()),
+            other_data: to_owned_names(other_data),
+            other_logs: to_owned_names(other_logs),
+            leaving: to_owned_names(leaving.iter().copied()),
+            builds_first: leaving_first.is_empty(),
+            sent_away: to_owned_names(sent_away.iter().copied()),
+            stored: to_owned_names(stored.iter().copied()),
+            old_data_to: self.format_old_data_place(),
+            space_hint: suggest_more_space(&leaving),
+            build: !all_have_tools,
+            newcomers: to_owned_names(self.without_joiners(self.newcomers())),
+            in_turn: self.must_start_in_turn(),
+            initial_cluster: entries.join(","),
+            bump: self.revisions.bump,
+            revision: self.revisions.after,
+            v2_host: self.v2.as_ref().and_then(|v2| v2.host).map(str::to_owned),
+            pause_patroni: self.v2.as_ref().is_some_and(|v2| v2.pauses_patroni),
+            lost_authentication,
+            revoke: lease_plan.revoke(),
+            texts: briefing.into_texts(result),
+        })
     }
 
     fn members(&self) -> impl Iterator<Item = &str> {

@@ -1,24 +1,26 @@
 //! The action `recovery.from_survivor`.
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
-use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
-use super::forced_start::{FORCED_SETTINGS, ForcedSettings};
-use super::leases::{LeasePlan, REVOKE, Revoke};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::forced_start::ForcedSettings;
+use super::leases::{LeasePlan, Revoke};
 use super::patroni::LastState;
-use super::remains::{HostRemains, Remains};
+use super::remains::{HostRemains, Remains, to_owned_names};
 use super::survivor_copy::SurvivorCopy;
 use super::{recovery_dead, revisions};
 use crate::base::hint::etcdops;
 use crate::cluster::host::Host;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::revocation::Revocation;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::text::{dead_args, without_args};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
 const RUN_RECORDS_SIZE: u64 = 1 << 20;
@@ -65,54 +67,66 @@ pub struct RecoveryFromSurvivor {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryFromSurvivor>("recovery.from_survivor").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryFromSurvivor>("recovery.from_survivor");
 
-const OUTPUT: &[Output] = &[
-    Output::text("survivor", "The host from which the cluster is rebuilt."),
-    Output::list("stopped", "The hosts on which etcd is stopped."),
-    Output::list("joiners", "The hosts that join the survivor, in order."),
-    Output::object("next", "For each joining host, a list with the host that joins next."),
-    Output::list("empty", "The hosts without data."),
-    Output::list("discarded", "The hosts whose data does not count, for the condition `newest`."),
-    Output::bool("has_room", "The survivor's host has the disk space for an archive of its data directory."),
-    Output::number("latest", "The highest known revision under any cluster ID."),
-    Output::number("missing", "The number of revisions that clients saw but the survivor lacks."),
-    Output::number("size", "The size of the survivor's database in bytes."),
-    Output::number("copy_size", "The bytes that an offline backup of the survivor needs."),
-    Output::bool("log_may_be_short", "The database may have entries that the WAL does not mark as committed."),
-    Output::number("raise_to", "The revision to which the survivor is raised. 0: it is not raised."),
-    Output::bool("has_unapplied", "The WAL has committed requests that the database has not applied."),
-    Output::list("members", "The survivor and the joiners."),
-    Output::bool("archives", "The survivor's data directory is archived. Otherwise only its database is saved."),
-    Output::text("saved", "The files that are saved, for a title."),
-    Output::number("own_space", "The bytes that the run needs on the survivor's host."),
-    Output::text("downloads_after", "The joiner after which the archive is downloaded, or none."),
-    Output::bool("downloads_late", "The archive is downloaded after all members are verified."),
-    Output::text("command", "The command of this recovery, for hints."),
-    FORCED_SETTINGS,
-    REVOKE,
-    DATA_LOSS,
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-    LOSS,
-    AFTERWARDS,
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct RebuildRoles {
+    /// The host from which the cluster is rebuilt.
+    survivor: String,
+    /// The hosts on which etcd is stopped.
+    stopped: Vec<String>,
+    /// The hosts that join the survivor, in order.
+    joiners: Vec<String>,
+    /// For each joining host, a list with the host that joins next.
+    next: BTreeMap<String, Vec<String>>,
+    /// The hosts without data.
+    empty: Vec<String>,
+    /// The hosts whose data does not count, for the condition `newest`.
+    discarded: Vec<String>,
+    /// The highest known revision under any cluster ID.
+    latest: u64,
+    /// The number of revisions that clients saw but the survivor lacks.
+    missing: u64,
+    /// The size of the survivor's database in bytes.
+    size: u64,
+    /// The bytes that an offline backup of the survivor needs.
+    copy_size: u64,
+    /// The revision to which the survivor is raised. 0: it is not raised.
+    raise_to: u64,
+    /// The WAL has committed requests that the database has not applied.
+    has_unapplied: bool,
+    /// The survivor and the joiners.
+    members: Vec<String>,
+    /// The survivor's data directory is archived. Otherwise only its database is saved.
+    archives: bool,
+    /// The files that are saved, for a title.
+    saved: String,
+    /// The bytes that the run needs on the survivor's host.
+    own_space: u64,
+    /// The joiner after which the archive is downloaded, or none.
+    downloads_after: Option<String>,
+    /// The archive is downloaded after all members are verified.
+    downloads_late: bool,
+    /// The command of this recovery, for hints.
+    command: String,
+    /// The settings for the start with force-new-cluster.
+    #[schemars(with = "Value")]
+    forced_settings: ForcedSettings,
+    /// The revocations for `etcd.revoke_leases`, or none if there are none.
+    #[schemars(with = "Value")]
+    revoke: Option<Revocation>,
+    #[serde(flatten)]
+    texts: RecoveryTexts,
+}
 
-impl Action for RecoveryFromSurvivor {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryFromSurvivor {
+    type Output = RebuildRoles;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "find the member with the newest data, and what a recovery from it loses".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<RebuildRoles, NotDone> {
         let remains = Remains::query(context, observations)?;
         let assessment = remains.assess(context, &self.known.clone().with_chosen_host(self.survivor.as_deref()));
         let survivor = self.choose_survivor(context, &remains, &assessment)?;
@@ -299,12 +313,12 @@ impl<'a> Rebuild<'a> {
         Some(revisions::raised(self.data_dir.revision_after_replay(), self.highest, self.remains, &self.wanted.known))
     }
 
-    fn output(&self, last: &LastState<'_>, has_free_space: bool) -> Value {
+    fn output(&self, last: &LastState<'_>, has_free_space: bool) -> RebuildRoles {
         let joiners = self.joiners();
-        let mut next = Map::new();
+        let mut next = BTreeMap::new();
         for (index, host) in joiners.iter().enumerate() {
-            let successor = joiners.get(index + 1);
-            next.insert((*host).to_owned(), json!(successor.as_slice()));
+            let successor = joiners.get(index + 1).copied();
+            next.insert((*host).to_owned(), to_owned_names(successor));
         }
 
         let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.leases, !self.loss.is_nothing(), last);
@@ -317,41 +331,41 @@ impl<'a> Rebuild<'a> {
 
         let copy =
             SurvivorCopy::choose(has_free_space && !self.stopped.is_empty(), joiners.len(), self.data_dir.db_size);
-        let downloads_after = if copy == SurvivorCopy::EarlyArchive { joiners.first() } else { None };
+        let downloads_after = if copy == SurvivorCopy::EarlyArchive { joiners.first().copied() } else { None };
         // A member that runs may still be killed.
         let wal_may_be_short = self.data_dir.is_wal_commit_behind() || self.data_dir.running;
         let raise_to = self.raise_to().unwrap_or_default();
         // An interrupted recovery may have raised the revision already.
         let is_raised = raise_to > 0 || self.data_dir.has_more_revisions_than_entries();
 
-        let mut output = briefing.add_to(json!({
-            "discarded": self.discarded,
-            "has_room": has_free_space,
-            "revoke": leases.revoke(),
-            "survivor": self.survivor.name,
-            "stopped": self.stopped,
-            "joiners": joiners,
-            "next": next,
-            "empty": self.remains.names(HostRemains::is_empty),
-            "latest": self.highest.max(self.wanted.known.revision),
-            "missing": self.loss.revisions,
-            "size": self.data_dir.db_size,
-            "copy_size": self.archive_size(),
-            "log_may_be_short": wal_may_be_short,
-            "raise_to": raise_to,
-            "has_unapplied": self.data_dir.has_unapplied(),
-            "members": self.list_members(),
-            "archives": copy.is_archive(),
-            "saved": copy.describe_files(self.survivor.name, &self.stopped),
-            "own_space": if copy.is_archive() { self.archive_size() } else { RUN_RECORDS_SIZE },
-            "downloads_after": downloads_after,
-            "downloads_late": copy == SurvivorCopy::LateArchive,
-            "command": self.format_command(),
-            "forced_settings": ForcedSettings::choose(wal_may_be_short, is_raised),
-            "result": format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name),
-        }));
-        output[DATA_LOSS.name] = json!(describe_data_loss(self.loss.summary(), !self.wanted.then.is_empty()));
-        output
+        let mut texts =
+            briefing.into_texts(format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name));
+        texts.briefing.data_loss = describe_data_loss(self.loss.summary(), !self.wanted.then.is_empty());
+
+        RebuildRoles {
+            survivor: self.survivor.name.to_owned(),
+            stopped: to_owned_names(self.stopped.iter().copied()),
+            joiners: to_owned_names(joiners.iter().copied()),
+            next,
+            empty: to_owned_names(self.remains.names(HostRemains::is_empty)),
+            discarded: to_owned_names(self.discarded.iter().copied()),
+            latest: self.highest.max(self.wanted.known.revision),
+            missing: self.loss.revisions,
+            size: self.data_dir.db_size,
+            copy_size: self.archive_size(),
+            raise_to,
+            has_unapplied: self.data_dir.has_unapplied(),
+            members: to_owned_names(self.list_members()),
+            archives: copy.is_archive(),
+            saved: copy.describe_files(self.survivor.name, &self.stopped),
+            own_space: if copy.is_archive() { self.archive_size() } else { RUN_RECORDS_SIZE },
+            downloads_after: downloads_after.map(str::to_owned),
+            downloads_late: copy == SurvivorCopy::LateArchive,
+            command: self.format_command(),
+            forced_settings: ForcedSettings::choose(wal_may_be_short, is_raised),
+            revoke: leases.revoke(),
+            texts,
+        }
     }
 
     /// The hosts of the cluster after this run.

@@ -1,20 +1,20 @@
 //! The action `recovery.from_v2_backup`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::briefing::{AFTERWARDS, LOSS, LOST_AUTHENTICATION, RecoveryBriefing};
-use super::forced_start::{FORCED_SETTINGS, ForcedSettings};
-use super::leases::{self, LeasePlan, REVOKE, Revoke};
+use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::forced_start::ForcedSettings;
+use super::leases::{self, LeasePlan, Revoke};
 use super::patroni::LastState;
-use super::remains::Remains;
+use super::remains::{Remains, to_owned_names};
 use super::{recovery_dead, revisions};
 use crate::backup_list::StoredBackup;
 use crate::base::hint::etcdops;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -40,43 +40,46 @@ pub struct RecoveryFromV2Backup {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryFromV2Backup>("recovery.from_v2_backup").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryFromV2Backup>("recovery.from_v2_backup");
 
-const OUTPUT: &[Output] = &[
-    Output::list("stopped", "The new members, and other hosts that could serve old data."),
-    Output::list("joiners", "The hosts that join the first member."),
-    Output::bool("packed", "The member's own data directory is restored, not the output of `etcdctl backup`."),
-    Output::text("member", "The member ID of the restored data, in hex."),
-    Output::text("cluster", "The cluster ID of the restored data, in hex."),
-    Output::list("members", "The first member's host and the joiners."),
-    Output::number("raise_to", "The revision to which the first member is raised. 0: it is not raised."),
-    LOST_AUTHENTICATION,
-    FORCED_SETTINGS,
-    REVOKE,
-    DATA_LOSS,
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-    LOSS,
-    AFTERWARDS,
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct V2RestoreRoles {
+    /// The new members, and other hosts that could serve old data.
+    stopped: Vec<String>,
+    /// The hosts that join the first member.
+    joiners: Vec<String>,
+    /// The member's own data directory is restored, not the output of `etcdctl backup`.
+    packed: bool,
+    /// The member ID of the restored data, in hex.
+    member: String,
+    /// The cluster ID of the restored data, in hex.
+    cluster: String,
+    /// The first member's host and the joiners.
+    members: Vec<String>,
+    /// The revision to which the first member is raised. 0: it is not raised.
+    raise_to: u64,
+    /// The evidence that the restore disables authentication, or none.
+    lost_authentication: Option<String>,
+    /// The settings for the start with force-new-cluster.
+    #[schemars(with = "Value")]
+    forced_settings: ForcedSettings,
+    /// The revocations for `etcd.revoke_leases`, or none if there are none.
+    #[schemars(with = "Value")]
+    revoke: Option<Revocation>,
+    #[serde(flatten)]
+    texts: RecoveryTexts,
+}
 
-impl Action for RecoveryFromV2Backup {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryFromV2Backup {
+    type Output = V2RestoreRoles;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("find out what a recovery from {} needs and loses", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<V2RestoreRoles, NotDone> {
         if context.dead_hosts.contains(&self.host) {
-            return conflict(recovery_dead::describe_dead_member(&self.host));
+            return Err(NotDone::Conflict(recovery_dead::describe_dead_member(&self.host)));
         }
 
         let remains = Remains::query(context, observations)?;
@@ -124,20 +127,21 @@ impl Action for RecoveryFromV2Backup {
         let own = backup.manifest.own_v2_ids();
         let ids = own.or(backup.manifest.forced_ids());
         let lost_authentication = briefing.lost_authentication.take();
-        Ok(briefing.add_to(json!({
-            "lost_authentication": lost_authentication,
-            "raise_to": raise_to.unwrap_or_default(),
-            "stopped": stopped,
-            "joiners": joiners,
-            "members": recovered,
+
+        Ok(V2RestoreRoles {
+            stopped: to_owned_names(stopped),
+            joiners: to_owned_names(joiners),
+            packed: own.is_some(),
+            member: ids.map_or_default(|ids| ids.member_id.to_string()),
+            cluster: ids.map_or_default(|ids| ids.cluster_id.to_string()),
+            members: to_owned_names(recovered),
+            raise_to: raise_to.unwrap_or_default(),
+            lost_authentication,
             // The WAL of a backup may be behind its database.
-            "forced_settings": ForcedSettings::WITH_SNAPSHOT,
-            "result": format!("Restored {} with its v2 data", context.cluster.name),
-            "revoke": lease_plan.revoke(),
-            "packed": own.is_some(),
-            "member": ids.map_or_default(|ids| ids.member_id.to_string()),
-            "cluster": ids.map_or_default(|ids| ids.cluster_id.to_string()),
-        })))
+            forced_settings: ForcedSettings::WITH_SNAPSHOT,
+            revoke: lease_plan.revoke(),
+            texts: briefing.into_texts(format!("Restored {} with its v2 data", context.cluster.name)),
+        })
     }
 }
 

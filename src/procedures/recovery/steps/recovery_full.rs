@@ -1,7 +1,7 @@
 //! The action `recovery.full`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::control_plane_inspect::find_api_server_hosts;
 use crate::base::hint::etcdops;
@@ -9,8 +9,8 @@ use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::{dead_args, without_args};
 use crate::step::api_server::list_node_replacement_steps;
-use crate::step::briefing::{Briefing, NEXT_STEPS, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Completes the roles of the hosts in a full recovery, and words its warnings and next steps. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -45,67 +45,55 @@ pub struct RecoveryFull {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryFull>("recovery.full").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryFull>("recovery.full");
 
-const OUTPUT: &[Output] = &[
-    Output::text("command", "The command of this recovery, for hints."),
-    Output::list("remaining", "The hosts of the voters that do not have to join."),
-    Output::list("fenced_first", "The joining hosts that must be fenced before their data is moved."),
-    Output::text("old_data_on", "The host to which old data moves, or none."),
-    Output::text("old_data_path", "The destination directory on that host, or none."),
-    Output::list("sent_away", "The hosts whose old data moves there."),
-    Output::list("client_urls", "The client URLs of the last known members."),
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-];
-
-#[derive(Serialize)]
-struct FullRecovery<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct FullRecovery {
+    /// The command of this recovery, for hints.
     command: String,
-    remaining: Vec<&'a String>,
-    fenced_first: Vec<&'a String>,
-    old_data_on: Option<&'a str>,
-    old_data_path: Option<&'a str>,
-    sent_away: Vec<&'a String>,
-    client_urls: Vec<&'a String>,
+    /// The hosts of the voters that do not have to join.
+    remaining: Vec<String>,
+    /// The joining hosts that must be fenced before their data is moved.
+    fenced_first: Vec<String>,
+    /// The host to which old data moves, or none.
+    old_data_on: Option<String>,
+    /// The destination directory on that host, or none.
+    old_data_path: Option<String>,
+    /// The hosts whose old data moves there.
+    sent_away: Vec<String>,
+    /// The client URLs of the last known members.
+    client_urls: Vec<String>,
     #[serde(flatten)]
     briefing: Briefing,
 }
 
-impl Action for RecoveryFull {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryFull {
+    type Output = FullRecovery;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "complete the roles of the hosts in a full recovery".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<FullRecovery, NotDone> {
         let hosts = context.cluster.hosts.iter().map(|host| &host.name);
         let replaces_nodes =
             !self.departed.is_empty() && !find_api_server_hosts(context, observations, hosts, &[]).is_empty();
         let destination = self.old_data_to.split_once(':');
 
-        Ok(json!(FullRecovery {
+        Ok(FullRecovery {
             command: etcdops("recover")
                 .arg("--full")
                 .args(dead_args(context.dead_hosts))
                 .args(without_args(&self.without))
                 .to_string(),
-            remaining: self.voters.iter().filter(|host| !self.join.contains(host)).collect(),
-            fenced_first: self.join.iter().filter(|host| self.must_fence_before_join(host)).collect(),
-            old_data_on: destination.map(|(host, _)| host),
-            old_data_path: destination.map(|(_, path)| path),
+            remaining: self.voters.iter().filter(|host| !self.join.contains(host)).cloned().collect(),
+            fenced_first: self.join.iter().filter(|host| self.must_fence_before_join(host)).cloned().collect(),
+            old_data_on: destination.map(|(host, _)| host.to_owned()),
+            old_data_path: destination.map(|(_, path)| path.to_owned()),
             sent_away: self.list_sent_away(),
-            client_urls: self.known.members.iter().flat_map(|member| &member.client_urls).collect(),
+            client_urls: self.known.members.iter().flat_map(|member| &member.client_urls).cloned().collect(),
             briefing: self.write_briefing(&context.cluster.name, replaces_nodes),
-        }))
+        })
     }
 }
 
@@ -117,11 +105,11 @@ impl RecoveryFull {
     }
 
     /// A removal leaves the data directory of these hosts in place, so that their join can send it away.
-    fn list_sent_away(&self) -> Vec<&String> {
+    fn list_sent_away(&self) -> Vec<String> {
         if !self.old_data_to.contains(':') {
             return Vec::new();
         }
-        self.join.iter().chain(&self.replace).collect()
+        self.join.iter().chain(&self.replace).cloned().collect()
     }
 
     /// `replaces_nodes`: the departed hosts are control plane nodes, which kubeadm adds instead of etcdops.

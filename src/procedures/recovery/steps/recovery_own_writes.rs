@@ -1,14 +1,15 @@
 //! The action `recovery.own_writes`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::cluster::member::Id;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::host::service::cold_copy;
 use crate::op::data_dir::Relation;
 use crate::op::{self, CallError, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Footprint, list_serving_hosts, read_data_dir, read_serving_data};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,32 +26,35 @@ pub struct RecoveryOwnWrites {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryOwnWrites>("recovery.own_writes").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryOwnWrites>("recovery.own_writes");
 
-const OUTPUT: &[Output] = &[
-    Output::bool("found", "The host may have such writes."),
-    Output::bool("unverified", "The comparison found neither such writes nor evidence that there are none."),
-    Output::bool("unreadable", "The host has data that can be neither compared nor saved."),
-    Output::bool("with_wal", "Some of them may be only in the WAL, and the host has the disk space for an archive."),
-    Output::bool("omits_wal", "Some of them may be only in the WAL, which cannot be archived."),
-    Output::text("database", "The path of the database."),
-    Output::text("cluster_id", "The cluster ID of the data in hex."),
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct OwnWritesReport {
+    /// The host may have such writes.
+    found: bool,
+    /// The comparison found neither such writes nor evidence that there are none.
+    unverified: bool,
+    /// The host has data that can be neither compared nor saved.
+    unreadable: bool,
+    /// Some of them may be only in the WAL, and the host has the disk space for an archive.
+    with_wal: bool,
+    /// Some of them may be only in the WAL, which cannot be archived.
+    omits_wal: bool,
+    /// The path of the database.
+    database: Option<String>,
+    /// The cluster ID of the data in hex.
+    #[schemars(with = "Option<String>")]
+    cluster_id: Option<Id>,
+}
 
-impl Action for RecoveryOwnWrites {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryOwnWrites {
+    type Output = OwnWritesReport;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("compare the data on {} with that of the cluster", self.on)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<OwnWritesReport, NotDone> {
         let comparison = self.compare(context, observations.cluster()?, observations);
         let found = match comparison {
             OwnWrites::Found(data_dir) | OwnWrites::Possible(data_dir) => Some(data_dir),
@@ -58,16 +62,17 @@ impl Action for RecoveryOwnWrites {
         };
         let with_wal =
             found.is_some_and(DataDirState::restore_replays_wal) && self.has_space_for_archive(context, observations);
+        let directory = found.and_then(|data_dir| data_dir.data_dir.as_ref());
 
-        Ok(json!({
-            "found": found.is_some(),
-            "unverified": matches!(comparison, OwnWrites::Possible(_)),
-            "unreadable": matches!(comparison, OwnWrites::Unreadable),
-            "with_wal": with_wal,
-            "omits_wal": !with_wal && found.is_some_and(|data_dir| data_dir.unapplied > 0),
-            "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
-            "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
-        }))
+        Ok(OwnWritesReport {
+            found: found.is_some(),
+            unverified: matches!(comparison, OwnWrites::Possible(_)),
+            unreadable: matches!(comparison, OwnWrites::Unreadable),
+            with_wal,
+            omits_wal: !with_wal && found.is_some_and(|data_dir| data_dir.unapplied > 0),
+            database: directory.map(|path| format!("{path}/member/snap/db")),
+            cluster_id: found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
+        })
     }
 }
 

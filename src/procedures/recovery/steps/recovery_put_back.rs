@@ -1,25 +1,25 @@
 //! The action `recovery.put_back`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::briefing::{RecoveryBriefing, RecoveryTexts};
 use super::etcd_survey::find_old_data;
-use super::leases::{LeasePlan, REVOKE, Revoke};
+use super::leases::{LeasePlan, Revoke};
 use super::patroni::LastState;
 use super::put_back_hosts::{PutBackHosts, SurveyedHost};
-use super::remains::{Remains, history};
+use super::remains::{Remains, history, to_owned_names};
 use super::revisions;
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::leased::Leased;
+use crate::etcd_files::revocation::Revocation;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::op::{self, Observations};
 use crate::procedures::recovery::assess::{Assessment, OldData};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, RESULT, WARNINGS};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -46,81 +46,75 @@ pub struct RecoveryPutBack {
     pub known: LastKnownState,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<RecoveryPutBack>("recovery.put_back").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<RecoveryPutBack>("recovery.put_back");
 
-const OUTPUT: &[Output] = &[
-    Output::number(
-        "raise_to",
-        "The revision to which the newest old data is raised. 0: all old data returns as it is.",
-    ),
-    Output::list("joiners", "The hosts that join the raised member instead of using their own old data."),
-    Output::text("cluster_id", "The cluster ID of the old data in hex."),
-    Output::text("member_id", "The ID of the raised member in hex."),
-    Output::text("name", "Its name."),
-    Output::text("peer_url", "Its peer URL."),
-    Output::number("commit", "Its commit index."),
-    Output::number("size", "The size of its database in bytes."),
-    Output::bool("has_unapplied", "Its WAL has committed requests that its database has not applied."),
-    Output::list("first", "If leases are revoked, the hosts that start first. The first one has the newest WAL."),
-    Output::number("term", "A Raft term that makes that host win the election."),
-    Output::list("stopped", "The hosts with old data, on which etcd is stopped."),
-    Output::list("swapped", "Those of them whose old data directory returns."),
-    Output::list("swapped_wals", "Those of them whose separate WAL returns too."),
-    Output::list("started", "The stopped hosts, and the voters of the old cluster whose data is in place."),
-    REVOKE,
-    DATA_LOSS,
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-    LOSS,
-    AFTERWARDS,
-];
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct PutBackRoles {
+    /// The revision to which the newest old data is raised. 0: all old data returns as it is.
+    raise_to: u64,
+    /// The hosts that join the raised member instead of using their own old data.
+    joiners: Vec<String>,
+    /// The cluster ID of the old data in hex. Empty if no old data was found.
+    cluster_id: String,
+    /// The ID of the raised member in hex.
+    member_id: String,
+    /// Its name.
+    name: String,
+    /// Its peer URL.
+    peer_url: Option<String>,
+    /// Its commit index.
+    commit: u64,
+    /// The size of its database in bytes.
+    size: u64,
+    /// Its WAL has committed requests that its database has not applied.
+    has_unapplied: bool,
+    /// If leases are revoked, the hosts that start first. The first one has the newest WAL.
+    first: Vec<String>,
+    /// A Raft term that makes that host win the election.
+    term: u64,
+    /// The hosts with old data, on which etcd is stopped.
+    stopped: Vec<String>,
+    /// Those of them whose old data directory returns.
+    swapped: Vec<String>,
+    /// Those of them whose separate WAL returns too.
+    swapped_wals: Vec<String>,
+    /// The stopped hosts, and the voters of the old cluster whose data is in place.
+    started: Vec<String>,
+    /// The revocations for `etcd.revoke_leases`, or none if there are none.
+    #[schemars(with = "Value")]
+    revoke: Option<Revocation>,
+    #[serde(flatten)]
+    texts: RecoveryTexts,
+}
 
-impl Action for RecoveryPutBack {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for RecoveryPutBack {
+    type Output = PutBackRoles;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "determine what is lost if the old data is put back".to_owned()
     }
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<PutBackRoles, NotDone> {
         let hosts = self.survey_hosts(observations);
         let mut output = self.assess_old_data(context, observations)?;
-        let assessed = AssessedOldData::deserialize(&output).map_err(|error| error.to_string())?;
 
-        let joiners: Vec<&str> = assessed.joiners.iter().map(String::as_str).collect();
-        let roles = PutBackHosts::assign(&hosts, assessed.cluster_id.parse::<Id>().ok(), &joiners);
-
-        let mut next_steps = assessed.next_steps;
-        next_steps.push(NextStep::new("Take a backup", etcdops("backup")));
-        next_steps.extend(roles.advise_on_replaced_data(context, !assessed.data_loss.is_empty()));
-
-        output["stopped"] = json!(roles.stopped);
-        output["swapped"] = json!(roles.swapped);
-        output["swapped_wals"] = json!(roles.swapped_wals);
-        output["started"] = json!(roles.list_started());
+        let joiners: Vec<&str> = output.joiners.iter().map(String::as_str).collect();
+        let roles = PutBackHosts::assign(&hosts, output.cluster_id.parse::<Id>().ok(), &joiners);
         let returned: Vec<&str> = roles.stopped.iter().copied().filter(|host| !joiners.contains(host)).collect();
-        output[RESULT.name] = json!(format!("Put the old data back on {}", returned.join(", ")));
-        output[NEXT_STEPS.name] = json!(next_steps);
+
+        let briefing = &mut output.texts.briefing;
+        let loses_data = !briefing.data_loss.is_empty();
+        briefing.result = format!("Put the old data back on {}", returned.join(", "));
+        briefing.add_next_step("Take a backup", etcdops("backup"));
+        briefing.next_steps.extend(roles.advise_on_replaced_data(context, loses_data));
+
+        output.started = to_owned_names(roles.list_started());
+        output.stopped = to_owned_names(roles.stopped);
+        output.swapped = to_owned_names(roles.swapped);
+        output.swapped_wals = to_owned_names(roles.swapped_wals);
         Ok(output)
     }
-}
-
-/// The outputs from which the roles of the hosts follow.
-#[derive(Deserialize)]
-struct AssessedOldData {
-    /// Empty if no old data was found.
-    cluster_id: String,
-    joiners: Vec<String>,
-    data_loss: String,
-    next_steps: Vec<NextStep>,
 }
 
 impl RecoveryPutBack {
@@ -135,22 +129,19 @@ impl RecoveryPutBack {
         hosts
     }
 
-    /// Returns the outputs about the loss, the leases and a raised revision.
-    fn assess_old_data(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
+    /// Fills in the outputs about the loss, the leases and a raised revision. The hosts that are stopped, swapped and
+    /// started follow from those.
+    fn assess_old_data(&self, context: &StepContext<'_>, observations: &Observations) -> Result<PutBackRoles, NotDone> {
         // The old data is on the hosts, so an unreadable backup store must not prevent this recovery.
         let history = history(context, &self.known, observations.backup_list().ok()).for_put_back();
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
 
-        let mut output = json!({
-            "raise_to": 0, "joiners": [], "member_id": "", "cluster_id": "", "name": "", "peer_url": "", "commit": 0,
-            "revoke": null, "first": [], "term": 0,
-            "size": 0, "has_unapplied": false, "warnings": [], "next_steps": [], "loss": "", "afterwards": "",
-            "data_loss": found.first().map_or_default(|old| old.loss.summary()),
-        });
+        let mut output = PutBackRoles { peer_url: Some(String::new()), ..PutBackRoles::default() };
         let Some(old) = found.first() else { return Ok(output) };
-        output["cluster_id"] = json!(old.cluster.to_string());
+        output.cluster_id = old.cluster.to_string();
+        output.texts.briefing.data_loss = old.loss.summary();
 
         let has_stale_caches = !old.loss.is_nothing();
         let raised = if has_stale_caches && self.raise { RaisedMember::choose(old) } else { None };
@@ -169,9 +160,9 @@ impl RecoveryPutBack {
             return Ok(output);
         }
 
-        output["revoke"] = leases.revoke();
-        output["first"] = json!(first.hosts);
-        output["term"] = json!(first.term);
+        output.revoke = leases.revoke();
+        output.first = to_owned_names(first.hosts);
+        output.term = first.term;
 
         let remains = Remains::query(context, observations)?;
         let mut briefing = RecoveryBriefing::new(context, &remains, &old.loss);
@@ -188,7 +179,10 @@ impl RecoveryPutBack {
         if let Some((raised, raise_to)) = raised.zip(raise_to) {
             raised.report(old, raise_to, &mut briefing, &mut output);
         }
-        Ok(briefing.add_to(output))
+
+        // The result names the hosts, which have no roles yet.
+        output.texts = briefing.into_texts(String::new());
+        Ok(output)
     }
 }
 
@@ -224,7 +218,7 @@ impl<'a> RaisedMember<'a> {
     }
 
     /// Adds the warnings and the outputs of a recovery through this member.
-    fn report(self, old: &OldData<'_>, raise_to: u64, briefing: &mut RecoveryBriefing<'_>, output: &mut Value) {
+    fn report(self, old: &OldData<'_>, raise_to: u64, briefing: &mut RecoveryBriefing<'_>, output: &mut PutBackRoles) {
         let Self { host, data, member } = self;
         let joiners: Vec<&str> = old.hosts().into_iter().filter(|other| *other != host).collect();
 
@@ -232,14 +226,14 @@ impl<'a> RaisedMember<'a> {
             briefing.warn(format!("Only {host} gets its old data back. The other hosts keep theirs aside."));
         }
 
-        output["raise_to"] = json!(raise_to);
-        output["joiners"] = json!(joiners);
-        output["member_id"] = json!(member.id.to_string());
-        output["name"] = json!(member.name);
-        output["peer_url"] = json!(member.peer_urls.first());
-        output["commit"] = json!(data.commit);
-        output["size"] = json!(data.db_size);
-        output["has_unapplied"] = json!(data.unapplied > 0);
+        output.raise_to = raise_to;
+        output.joiners = to_owned_names(joiners);
+        output.member_id = member.id.to_string();
+        output.name = member.name.clone();
+        output.peer_url = member.peer_urls.first().cloned();
+        output.commit = data.commit;
+        output.size = data.db_size;
+        output.has_unapplied = data.unapplied > 0;
     }
 }
 

@@ -225,3 +225,7 @@ impl<'a> Remains<'a> {
         self.hosts.iter().filter_map(|host| host.service).any(|service| service.kind == ServiceKind::StaticPod)
     }
 }
+
+pub(super) fn to_owned_names<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    hosts.into_iter().map(str::to_owned).collect()
+}

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
@@ -14,8 +13,8 @@ use crate::op::Observations;
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::HIDDEN;
 use crate::procedures::settings::member::{MODE, MemberChange, RETENTION};
-use crate::step::briefing::{self, Briefing};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Compares the settings of the members with the requested ones. Invalid requests change no host, and are reported
 /// by `settings_valid`. Read-only.
@@ -33,63 +32,46 @@ pub struct SettingsCompare {
     pub unset: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<SettingsCompare>("settings.compare").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<SettingsCompare>("settings.compare");
 
-const OUTPUT: &[Output] = &[
-    Output::list("hosts", "The hosts that must be changed or restarted."),
-    Output::text("names", "The names of the settings."),
-    Output::bool("raises_quota", "The quota of a member grows."),
-    Output::bool("static_pods", "A changed member runs in a static pod."),
-    briefing::DIFF,
-    briefing::WARNINGS,
-    briefing::RESULT,
-    briefing::NEXT_STEPS,
-];
-
-#[derive(Debug, Default, Serialize)]
-struct Comparison<'a> {
-    hosts: Vec<&'a str>,
-    names: String,
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Comparison {
+    /// The hosts that must be changed or restarted.
+    hosts: Vec<String>,
+    /// The quota of a member grows.
     raises_quota: bool,
-    static_pods: bool,
     #[serde(flatten)]
     briefing: Briefing,
 }
 
-impl Comparison<'_> {
+impl Comparison {
     /// Adds the result, and names the tool that would revert the change.
-    fn describe_outcome(&mut self) {
+    fn describe_outcome(&mut self, settings: &str, has_static_pods: bool) {
         if self.hosts.is_empty() {
             return;
         }
 
-        let advice = if self.static_pods {
+        let advice = if has_static_pods {
             "Make the same change in etcd.local.extraArgs of kubeadm, or 'kubeadm upgrade' reverts it."
         } else {
             "Make the same change in your configuration management and on spare hosts."
         };
         self.briefing.add_next_step(advice, "");
-        self.briefing.result = format!("Changed {}", self.names);
+        self.briefing.result = format!("Changed {settings}");
     }
 }
 
 /// The largest quota that etcd recommends.
 const RECOMMENDED_QUOTA: u64 = 8 << 30;
 
-impl Action for SettingsCompare {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for SettingsCompare {
+    type Output = Comparison;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "compare the settings of the members".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Comparison, NotDone> {
         let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
         let members: Vec<_> =
             self.hosts.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
@@ -104,14 +86,13 @@ impl Action for SettingsCompare {
         let warnings = grouped(each).into_iter().map(|(text, hosts)| text.replace(HOSTS, &and_list(&hosts)));
 
         let mut comparison = Comparison {
-            hosts: changed.iter().map(|(member, _)| member.host).collect(),
-            names: and_list(&change.names()),
+            hosts: changed.iter().map(|(member, _)| member.host.to_owned()).collect(),
             raises_quota: changed.iter().any(|(member, _)| raises_quota(member)),
-            static_pods: changed.iter().any(|(member, _)| member.service.kind == ServiceKind::StaticPod),
             briefing: Briefing { diff: diff.collect(), warnings: warnings.collect(), ..Briefing::default() },
         };
-        comparison.describe_outcome();
-        Ok(json!(comparison))
+        let has_static_pods = changed.iter().any(|(member, _)| member.service.kind == ServiceKind::StaticPod);
+        comparison.describe_outcome(&and_list(&change.names()), has_static_pods);
+        Ok(comparison)
     }
 }
 
@@ -212,9 +193,10 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn describe(hosts: Vec<&str>, static_pods: bool) -> Briefing {
-        let mut comparison = Comparison { hosts, names: "log-level".to_owned(), static_pods, ..Comparison::default() };
-        comparison.describe_outcome();
+    fn describe(hosts: Vec<&str>, has_static_pods: bool) -> Briefing {
+        let hosts = hosts.into_iter().map(str::to_owned).collect();
+        let mut comparison = Comparison { hosts, ..Comparison::default() };
+        comparison.describe_outcome("log-level", has_static_pods);
         comparison.briefing
     }
 

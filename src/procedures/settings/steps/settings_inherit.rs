@@ -1,7 +1,8 @@
 //! The action `settings.inherit`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::settings_compare::diff;
 use crate::base::humanize::and_list;
@@ -14,7 +15,8 @@ use crate::op::{self, Observations};
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::{Inspected, Source, group_of, on_member, preferred};
 use crate::procedures::settings::member::{MemberChange, RETENTION};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Computes the edits that give a joining member the cluster's quota, compaction and request limits. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -29,15 +31,19 @@ pub struct SettingsInherit {
     pub size: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsInherit>("settings.inherit").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact_on_hosts::<SettingsInherit>("settings.inherit");
 
-const OUTPUT: &[Output] = &[
-    Output::object("set", "The `settings` for `etcd.configure`."),
-    Output::list("unset", "The settings to remove, because the cluster uses their defaults."),
-    Output::number("quota", "The new quota in bytes, or none if it does not change."),
-    Output::list("diff", "The lines for `plan.diff`."),
-    Output::list("warnings", "The settings that cannot be compared or copied."),
-];
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct InheritedSettings {
+    /// The `settings` for `etcd.configure`.
+    set: BTreeMap<String, String>,
+    /// The settings to remove, because the cluster uses their defaults.
+    unset: Vec<String>,
+    /// The new quota in bytes, or none if it does not change.
+    quota: Option<u64>,
+    #[serde(flatten)]
+    briefing: Briefing,
+}
 
 /// The retention includes its mode.
 const INHERITED: [&str; 4] = [quota::SETTING, RETENTION, "max-request-bytes", "max-txn-ops"];
@@ -68,20 +74,14 @@ impl SettingsInherit {
     }
 }
 
-impl Action for SettingsInherit {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for SettingsInherit {
+    type Output = InheritedSettings;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "compare the settings with those of the cluster".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<InheritedSettings, NotDone> {
         let host = context.host_name();
         let sources = self.sources(context, observations);
 
@@ -128,13 +128,12 @@ impl Action for SettingsInherit {
         }
 
         let wanted = member.wanted();
-        Ok(json!({
-            "set": wanted.set,
-            "unset": wanted.without,
-            "quota": change.0.get(quota::SETTING).map(|value| quota::parse_effective_quota(value.as_deref())),
-            "diff": lines,
-            "warnings": warnings,
-        }))
+        Ok(InheritedSettings {
+            set: wanted.set,
+            unset: wanted.without,
+            quota: change.0.get(quota::SETTING).map(|value| quota::parse_effective_quota(value.as_deref())),
+            briefing: Briefing { diff: lines, warnings, ..Briefing::default() },
+        })
     }
 }
 

@@ -7,7 +7,7 @@ mod validation;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::base::hint::etcdops;
 use crate::base::sort::CollectMap;
@@ -19,10 +19,8 @@ use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::{self, DataDirState, Observations, QueryResult};
 use crate::procedures::v2::steps::gate;
-use crate::step::briefing::{self, Briefing};
-use crate::step::{
-    Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict, membership, observation,
-};
+use crate::step::briefing::Briefing;
+use crate::step::{ActionKind, Fact, NotDone, StepContext, membership, observation};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -44,34 +42,30 @@ pub struct UpgradePath {
     pub old: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<UpgradePath>("etcd.upgrade_path").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<UpgradePath>("etcd.upgrade_path");
 
-const OUTPUT: &[Output] = &[
-    Output::list("versions", "The versions to install, in order."),
-    Output::object("steps", "The preparation that each version needs."),
-    Output::text("note", "Which settings change, and which could not be validated in advance."),
-    Output::text("to", "The final version."),
-    Output::bool("sent", "The binaries are uploaded from this machine."),
-    Output::bool("cancels", "An unfinished downgrade must be cancelled first."),
-    Output::object("room", "The bytes that each host needs: `own`, `programs` and `etcd`."),
-    Output::list("found", "The directories that need this space, by host."),
-    Output::bool("changes", "At least one version is installed."),
-    briefing::WARNINGS,
-    briefing::RESULT,
-    Output::SUMMARY,
-];
-
-#[derive(Debug, Serialize)]
-struct PlannedPath<'a> {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct PlannedPath {
+    /// A summary for the operator.
     says: String,
+    /// The versions to install, in order.
     versions: Vec<String>,
-    steps: BTreeMap<String, gates::Stage<'a>>,
-    note: String,
+    /// The preparation that each version needs.
+    #[schemars(with = "Value")]
+    steps: BTreeMap<String, gates::Stage>,
+    /// The final version.
     to: String,
+    /// The binaries are uploaded from this machine.
     sent: bool,
+    /// An unfinished downgrade must be cancelled first.
     cancels: bool,
-    room: Value,
-    found: Vec<Value>,
+    /// The bytes that each host needs: `own`, `programs` and `etcd`.
+    #[schemars(with = "Value")]
+    room: disk_space::NeededSpace,
+    /// The directories that need this space, by host.
+    #[schemars(with = "Vec<Value>")]
+    found: Vec<disk_space::HostDirectories>,
+    /// At least one version is installed.
     changes: bool,
     #[serde(flatten)]
     briefing: Briefing,
@@ -161,7 +155,7 @@ impl UpgradePath {
         }
     }
 
-    fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
+    fn plan_path(&self, context: &StepContext<'_>, observations: &Observations) -> Result<PlannedPath, NotDone> {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::InvalidVersion| error.to_string())?;
 
@@ -181,7 +175,7 @@ impl UpgradePath {
         let available = if is_there { None } else { self.available_versions(context, observations, to)? };
 
         let (Some(&lowest), Some(&highest)) = (running.iter().min(), running.iter().max()) else {
-            return conflict("no member reports its version");
+            return Err(NotDone::Conflict("no member reports its version".to_owned()));
         };
         let installable = available.as_deref().map_or(Available::Any, Available::Only);
         let steps = if self.down {
@@ -223,19 +217,18 @@ impl UpgradePath {
         let note = notes.join(" ");
         let changes = !versions.is_empty();
 
-        Ok(json!(PlannedPath {
+        Ok(PlannedPath {
             says: format!("etcd {lowest} → {}", if changes { versions.join(" → ") } else { last.clone() }),
             briefing: self.write_briefing(context, &note, changes.then_some(last.as_str())),
             versions,
             steps: checked.details,
-            note,
             to: last,
             sent: sent.is_some(),
             cancels,
             room: disk_space::needed(&units, &steps, sent.as_deref()),
             found: disk_space::places(&units),
             changes,
-        }))
+        })
     }
 
     /// `installed`: the final version, unless all members already run it.
@@ -291,21 +284,15 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
     Ok(found)
 }
 
-impl Action for UpgradePath {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for UpgradePath {
+    type Output = PlannedPath;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         format!("find the upgrade path to etcd {}", self.to)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        self.path(context, observations).map_err(|failure| match failure {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<PlannedPath, NotDone> {
+        self.plan_path(context, observations).map_err(|failure| match failure {
             NotDone::Unknown(reason) => NotDone::Conflict(reason),
             other => other,
         })

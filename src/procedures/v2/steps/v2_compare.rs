@@ -1,7 +1,6 @@
 //! The action `v2.compare`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::briefing;
 use super::other_members::OtherMembers;
@@ -11,9 +10,9 @@ use crate::cluster::observed::{Observed, Role, Symptom};
 use crate::op::v2::{V2Api, V2Content, V2Mark, V2Op, V2Report, V2Task};
 use crate::op::{self, CallError, Fault, Observations, Query, check_connections_hint};
 use crate::procedures::v2::steps::gate::{enable_api_hint, query_content};
-use crate::step::briefing::{Briefing, DATA_LOSS, DIFF, NEXT_STEPS, RESULT, WARNINGS};
+use crate::step::briefing::Briefing;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
+use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Lists the v2 keys, users and roles, and compares the keys with v3. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -34,31 +33,21 @@ pub struct V2Compare {
     pub partial: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<V2Compare>("v2.compare").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::fact::<V2Compare>("v2.compare");
 
-const OUTPUT: &[Output] = &[
-    Output::text("host", "The host of the member that was read."),
-    Output::object("mark", "The state of the v2 store, for `v2.copy` and `v2.drop`."),
-    Output::bool("changes", "There is something to copy or delete."),
-    Output::text("keys", "The number of keys to copy, such as `3 keys`."),
-    Output::number("bytes", "The space that the copies need in the database."),
-    Output::list("listing", "The content by top-level name."),
-    DATA_LOSS,
-    DIFF,
-    WARNINGS,
-    RESULT,
-    NEXT_STEPS,
-    Output::SUMMARY,
-];
-
-#[derive(Debug, Serialize)]
-struct Comparison<'a> {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Comparison {
+    /// The host of the member that was read.
     host: Option<String>,
-    mark: &'a V2Mark,
+    /// The state of the v2 store, for `v2.copy` and `v2.drop`.
+    mark: V2Mark,
+    /// There is something to copy or delete.
     changes: bool,
+    /// The number of keys to copy, such as `3 keys`.
     keys: String,
+    /// The space that the copies need in the database.
     bytes: u64,
-    listing: Vec<String>,
+    /// A summary for the operator.
     says: String,
     #[serde(flatten)]
     briefing: Briefing,
@@ -141,20 +130,14 @@ impl V2Compare {
     }
 }
 
-impl Action for V2Compare {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
+impl Fact for V2Compare {
+    type Output = Comparison;
 
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
         "compare the v2 keys with v3".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Comparison, NotDone> {
         if self.drop && (self.prefix.is_some() || self.partial) {
             let reason = "--drop deletes all v2 data, and cannot be combined with --prefix or --partial";
             return Err(refuse(
@@ -211,7 +194,7 @@ impl Action for V2Compare {
         };
 
         let changes = if self.drop { has_data } else { report.missing.count > 0 };
-        let mut plan_text = Briefing { diff: listing.clone(), warnings, next_steps, ..Briefing::default() };
+        let mut plan_text = Briefing { diff: listing, warnings, next_steps, ..Briefing::default() };
         if changes && self.drop {
             plan_text.data_loss = briefing::describe_loss(report, extra.as_deref());
             plan_text.result = "Deleted the v2 data".to_owned();
@@ -219,15 +202,14 @@ impl Action for V2Compare {
             plan_text.result = "Copied the v2 keys to v3".to_owned();
         }
 
-        Ok(json!(Comparison {
+        Ok(Comparison {
             host,
-            mark: &report.mark,
+            mark: report.mark.clone(),
             changes,
             keys: briefing::format_keys(report.missing.count),
             bytes: if self.drop { 0 } else { report.missing_bytes + report.missing.count * KEY_OVERHEAD },
-            listing,
             says: if has_data { briefing::describe_copies(report) } else { "The cluster has no v2 data.".to_owned() },
             briefing: plan_text,
-        }))
+        })
     }
 }

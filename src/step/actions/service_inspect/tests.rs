@@ -4,7 +4,6 @@ use crate::host::service::{ActiveState, ChangesState, NetworkState, ProcessState
 use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostResponse, LogState};
-use crate::step::NotDone;
 use crate::step::membership::tests::{ActionTestExt, with_context};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {

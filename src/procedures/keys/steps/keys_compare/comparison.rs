@@ -8,38 +8,51 @@ use crate::base::id::RunId;
 use crate::op::keys::KeysCompared;
 use crate::step::briefing::Briefing;
 
-#[derive(Debug, Serialize)]
-pub(super) struct Comparison {
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Comparison {
+    /// How many keys differ.
     total: u64,
+    /// The number of keys that the cluster lacks.
     added: u64,
+    /// The number of keys with a different value.
     changed: u64,
+    /// The number of keys to delete.
     removed: u64,
+    /// The number of unchanged keys.
     same: u64,
-    leased: u64,
+    /// The number of keys skipped because they were written after `change`.
     written_since: u64,
-    overwrite_command: String,
+    /// The size of the values to write.
     bytes: u64,
-    kubernetes: bool,
-    without_namespace: Vec<String>,
+    /// Some values are readable or encrypted Kubernetes objects.
     objects: bool,
+    /// The terminating namespaces and CRDs in the cluster.
     terminating: Vec<String>,
+    /// The terminating namespaces and CRDs in the backup.
     terminating_in_backup: Vec<String>,
+    /// The encryption keys that no live value uses.
     unused_encryption_keys: Vec<String>,
+    /// The cluster IPs and node ports that other services have.
     taken_addresses: Vec<String>,
+    /// The digest of the list of differences, for `keys.restore`.
     list: String,
+    /// The numbers of keys, such as `add 1, change 2, delete 0`.
     counts: String,
+    /// Keys are overwritten or deleted.
     loses_values: bool,
+    /// The warning about the keys that were written after `change`. Empty if there are none.
     skipped: String,
     #[serde(flatten)]
     briefing: Briefing,
 }
 
 impl Comparison {
-    /// `suspicion`: why the backup may not have the data that the operator expects.
+    /// `overwrite_command` also reverts the keys that were written since the change. `suspicion` says why the backup
+    /// may not have the data that the operator expects.
     pub(super) fn new(
         request: &KeysCompare,
         found: &KeysCompared,
-        overwrite_command: String,
+        overwrite_command: &str,
         suspicion: Option<&str>,
         run: &RunId,
     ) -> Self {
@@ -47,7 +60,7 @@ impl Comparison {
         let findings = [found.warnings.clone(), objects.warnings].concat();
         let skipped = findings.first().filter(|_| found.written_since > 0).cloned().unwrap_or_default();
 
-        let mut briefing = describe_outcome(request, found, &overwrite_command, run);
+        let mut briefing = describe_outcome(request, found, overwrite_command, run);
         briefing.warnings = if request.advise { add_advice(findings, found, suspicion) } else { findings };
 
         Self {
@@ -56,12 +69,8 @@ impl Comparison {
             changed: found.changed,
             removed: found.removed,
             same: found.unchanged,
-            leased: found.leased,
             written_since: found.written_since,
-            overwrite_command,
             bytes: found.bytes,
-            kubernetes: found.kubernetes,
-            without_namespace: found.without_namespace.clone(),
             objects: found.objects.is_some(),
             terminating: objects.terminating,
             terminating_in_backup: objects.terminating_in_backup,
@@ -159,7 +168,7 @@ mod tests {
     fn compare(request: Value, found: &KeysCompared) -> Comparison {
         let request = serde_json::from_value(request).unwrap();
         let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
-        Comparison::new(&request, found, "overwrite".to_owned(), Some("it is empty"), &run)
+        Comparison::new(&request, found, "overwrite", Some("it is empty"), &run)
     }
 
     #[test]

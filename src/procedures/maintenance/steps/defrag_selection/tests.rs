@@ -1,6 +1,7 @@
+use serde_json::json;
+
 use super::*;
 use crate::op::{CallError, Fault, Observation};
-use crate::step::NotDone;
 use crate::step::membership::tests::{ActionTestExt, with_context};
 
 /// A voter on the reachable host `etcd-NUMBER`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::base::quote::quote;
 use crate::cluster::upgrade::WantedVersion;
@@ -72,6 +72,26 @@ fn size_of(binaries: &[LocalBinary], wanted: WantedVersion) -> u64 {
     sizes.into_values().max().unwrap_or_default()
 }
 
+/// The bytes that each host needs, as the condition `disk` takes them.
+#[derive(Debug, Serialize)]
+pub(super) struct NeededSpace {
+    /// In the state directory of etcdops.
+    own: u64,
+    /// In the directory of etcd's binaries.
+    programs: u64,
+    /// For etcd's own writes.
+    etcd: u64,
+}
+
+/// The directories of a host in which the space is needed.
+#[derive(Debug, Serialize)]
+pub(super) struct HostDirectories {
+    host: String,
+    data_dir: Option<String>,
+    wal_dir: Option<String>,
+    program_dir: Option<String>,
+}
+
 /// The bytes that each host needs for these steps. `sent` has the local binaries, if they are uploaded.
 ///
 /// All versions are uploaded before the first is installed. During an installation the old binaries exist twice: one
@@ -80,7 +100,7 @@ pub(super) fn needed(
     units: &BTreeMap<&str, &ServiceState>,
     steps: &[WantedVersion],
     sent: Option<&[LocalBinary]>,
-) -> Value {
+) -> NeededSpace {
     let installed = units.values().map(|unit| unit.software.installed.values().sum::<u64>()).max().unwrap_or_default();
     let (uploads, largest) = match sent {
         Some(binaries) => {
@@ -91,16 +111,21 @@ pub(super) fn needed(
         None => (0, 2 * installed),
     };
     let replaced = if sent.is_some() { installed.max(largest) } else { installed };
-    json!({ "own": uploads + replaced + NOTES, "programs": largest, "etcd": LOG_FILE })
+    NeededSpace { own: uploads + replaced + NOTES, programs: largest, etcd: LOG_FILE }
 }
 
-/// The directories on each host in which the space is needed.
-pub(super) fn places(units: &BTreeMap<&str, &ServiceState>) -> Vec<Value> {
-    let place = |(host, unit): (&&str, &&ServiceState)| {
-        let etcd = unit.software.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
-        json!({ "host": host, "data_dir": unit.storage.data_dir, "wal_dir": unit.storage.wal_dir, "program_dir": etcd })
-    };
-    units.iter().map(place).collect()
+pub(super) fn places(units: &BTreeMap<&str, &ServiceState>) -> Vec<HostDirectories> {
+    let mut places = Vec::new();
+    for (&host, unit) in units {
+        let program_dir = unit.software.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
+        places.push(HostDirectories {
+            host: host.to_owned(),
+            data_dir: unit.storage.data_dir.clone(),
+            wal_dir: unit.storage.wal_dir.clone(),
+            program_dir: program_dir.map(str::to_owned),
+        });
+    }
+    places
 }
 
 #[cfg(test)]
@@ -134,10 +159,10 @@ mod tests {
         let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
         let needs = |steps: &[WantedVersion], sent: Option<&[LocalBinary]>| {
             let needed = needed(&units, steps, sent);
-            ["own", "programs", "etcd"].map(|key| needed[key].as_u64().unwrap())
+            [needed.own, needed.programs, needed.etcd]
         };
         assert_eq!(needs(&steps, Some(&parse_binaries(LISTED))), [30 + 25 + 40 + NOTES, 30, LOG_FILE]);
         assert_eq!(needs(&steps, None), [40 + NOTES, 80, LOG_FILE]);
-        assert_eq!(places(&units)[0]["program_dir"], "/opt/bin");
+        assert_eq!(places(&units)[0].program_dir.as_deref(), Some("/opt/bin"));
     }
 }

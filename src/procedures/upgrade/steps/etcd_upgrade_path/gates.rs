@@ -42,14 +42,14 @@ struct PlannedHost<'a> {
 #[derive(Default)]
 pub(super) struct CheckedPath<'a> {
     /// The details of each step, by version: such as whether the log needs a raft snapshot first, and which settings change on which hosts.
-    pub(super) details: BTreeMap<String, Stage<'a>>,
+    pub(super) details: BTreeMap<String, Stage>,
     pub(super) notes: Vec<String>,
     pub(super) settings: Vec<PlannedSettings<'a>>,
 }
 
 /// The work for one version of the path.
 #[derive(Debug, Serialize)]
-pub(super) struct Stage<'a> {
+pub(super) struct Stage {
     /// The hosts that need a raft snapshot first.
     snapshot_on: Vec<String>,
     /// The hosts that get this version.
@@ -57,9 +57,9 @@ pub(super) struct Stage<'a> {
     /// The settings for `v2_hosts`.
     settings: BTreeMap<&'static str, String>,
     /// The hosts whose configuration is edited.
-    changed: BTreeSet<&'a str>,
-    v2_hosts: Vec<&'a str>,
-    outdated: Vec<&'a str>,
+    changed: Vec<String>,
+    v2_hosts: Vec<String>,
+    outdated: Vec<String>,
     diff: String,
     /// The cluster must be told about the downgrade first.
     announced: bool,
@@ -157,16 +157,16 @@ impl VersionPath<'_> {
 
             let hosts = self.running.iter().filter(|(_, running)| needs_step(running));
             let hosts: Vec<String> = hosts.map(|(host, _)| host.clone()).collect();
-            let changed = edits.diffs.iter().flat_map(|(_, hosts)| hosts).copied().collect();
+            let changed: BTreeSet<&str> = edits.diffs.iter().flat_map(|(_, hosts)| hosts).copied().collect();
             let stage = Stage {
                 snapshot_on: if flush { hosts.clone() } else { Vec::new() },
                 hosts,
                 settings: enable_v2.map(|on| (ENABLE_V2, on.to_string())).into_iter().collect_map(),
                 warning: describe_edits(&changed, *step),
-                changed,
+                changed: changed.into_iter().map(str::to_owned).collect(),
                 diff: edits.diff(),
-                v2_hosts: edits.v2_hosts,
-                outdated: edits.outdated,
+                v2_hosts: edits.v2_hosts.into_iter().map(str::to_owned).collect(),
+                outdated: edits.outdated.into_iter().map(str::to_owned).collect(),
                 announced: is_other_minor && self.down,
                 series: format!("{}.{}", next.major, next.minor),
                 checks_v2_store: needs_v2_store_check(next, self.down),
