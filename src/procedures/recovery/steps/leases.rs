@@ -11,7 +11,10 @@ use crate::base::printable::escape_line;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
-use crate::step::NotDone;
+use crate::step::{NotDone, Output};
+
+pub(super) const REVOKE: Output =
+    Output::object("revoke", "The revocations for `etcd.revoke_leases`, or none if there are none.");
 
 /// The largest number of locks that a plan names.
 const MAX_LOCKS: usize = 4;
