@@ -1,6 +1,6 @@
-//! Files and scripts from the users of earlier releases keep working. `tests/released/README.md` says how they were made.
+//! The files of every release still open, and the commands and output of 0.7.0 keep working.
+//! `tests/released/README.md` says how the fixtures were made.
 
-mod overrides;
 mod recovery;
 mod transcript;
 mod v0_2;
@@ -94,18 +94,14 @@ impl Release {
         });
     }
 
-    /// Applies the saved plan of `restore-keys`, undoes the earlier run, and runs the commands of `cluster.txt`.
-    fn restore_keys_and_compare_responses(self, lab: &Lab) {
+    /// Applies the saved plan of `restore-keys`, and undoes the earlier run.
+    fn apply_and_undo_key_restores(self, lab: &Lab) {
         let keys = || lab.etcdctl(&["get", "--prefix", "/app/"]);
 
         lab.etcdops(&["apply", fixture(&self.file("keys.plan.json")).to_str().unwrap(), "--yes"]).expect_success();
         assert_eq!(keys(), "/app/a\none\n/app/b\ntwo\n");
         lab.etcdops(&["restore-keys", "--undo", text(&self.file("restored.txt")).trim(), "--yes"]).expect_success();
         assert_eq!(keys(), "/app/b\ntwo\n");
-
-        holds(&fixture(&self.file("cluster.txt")), |asked| {
-            lab.bastion().command(program().to_str().unwrap(), &asked.words).output().unwrap().into()
-        });
     }
 
     /// Resumes the run of `notice.yaml`, and applies the saved plan of `replace-member`.
@@ -146,8 +142,7 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    let directories = [".", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
-    for line in directories.map(|directory| text(&Release(directory).file("commands.txt"))).concat().lines() {
+    for line in text("0.7.0/commands.txt").lines() {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));
         let (path, arguments) = words.split_at(end.unwrap_or(words.len()));
@@ -179,7 +174,7 @@ fn takes(command: &Command, argument: &str) -> bool {
     let (names, value) = argument.split_once('=').map_or((argument, false), |(names, _)| (names, true));
     let takes_value = |found: &Arg| found.get_num_args().is_some_and(|count| count.takes_values());
     let is_called = |found: &Arg, name: &str| match name.strip_prefix("--") {
-        Some(long) => found.get_long() == Some(long) || found.get_all_aliases().unwrap_or_default().contains(&long),
+        Some(long) => found.get_long() == Some(long),
         None => found.get_short() == name.chars().nth(1),
     };
     names.split('|').all(|name| {
@@ -188,9 +183,8 @@ fn takes(command: &Command, argument: &str) -> bool {
     })
 }
 
-/// Codes, JSON and variables, without a cluster; the inventory resolves to the same values.
 #[test]
-fn what_scripts_read_without_a_cluster_is_as_it_was() {
+fn the_inventory_and_the_runbook_are_read_as_before() {
     let cli = Cli::new();
     for name in ["etcdops.yaml", "announce.yaml"] {
         cli.write(name, &text(name));
@@ -294,7 +288,7 @@ fn on_hosts_an_unfinished_run_is_carried_on_or_given_up() {
 }
 
 #[test]
-fn on_hosts_a_kept_plan_is_applied_or_refused_and_scripts_get_the_same_answers() {
+fn on_hosts_a_kept_plan_is_applied_or_refused() {
     let lab = lab();
     let plan = fixture("restart.plan.json").display().to_string();
     lab.exec("etcd-2", "systemctl stop etcd");
@@ -308,11 +302,4 @@ fn on_hosts_a_kept_plan_is_applied_or_refused_and_scripts_get_the_same_answers()
     fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/runs")).unwrap();
     lab.etcdops(&["apply", &plan, "--yes"]).expect_success();
     assert_ne!(lab.exec("etcd-3", started), before, "it was restarted");
-    // As it was then: the first restart moves the leadership away.
-    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
-
-    holds(&fixture("cluster.txt"), |asked| {
-        let program = program().display().to_string();
-        lab.bastion().command(&program, &asked.words).output().unwrap().into()
-    });
 }

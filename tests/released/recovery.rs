@@ -25,16 +25,18 @@ pub(super) fn round_trip_plans_and_state(release: Release) {
     assert_eq!(serde_json::to_string_pretty(&LastKnown::parse(stored.as_bytes()).unwrap()).unwrap(), stored);
 }
 
-pub(super) fn lab_with_state(release: Release) -> Lab {
+fn lab_with_state(release: Release) -> Lab {
     let lab = lab_with_keys();
     unpack(&release.file("state.tar.gz"), &lab.bastion().home().join(STATE));
     lab
 }
 
-pub(super) fn use_backup_store(release: Release) {
+/// Returns the lab, for further checks.
+pub(super) fn use_backup_store(release: Release) -> Lab {
     let lab = lab_with_state(release);
     lab.etcdops(&["backups", "verify", "--all"]).expect_success();
-    release.restore_keys_and_compare_responses(&lab);
+    release.apply_and_undo_key_restores(&lab);
+    lab
 }
 
 /// The command replaces the cluster with a new one that has the data of the backup.

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{HOSTS, Release, lab_with_keys, overrides, unpack};
+use super::{HOSTS, Release, lab_with_keys, unpack};
 use crate::support::cli::Cli;
 use crate::support::s3::entries;
 
@@ -48,7 +48,7 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
     let state = lab.bastion().home().join(".local/state/etcdops");
     unpack(&RELEASE.file("state.tar.gz"), &state);
     let services = fs::read(state.join("clusters/lab.services")).unwrap();
-    RELEASE.restore_keys_and_compare_responses(&lab);
+    RELEASE.apply_and_undo_key_restores(&lab);
 
     // With all members stopped, only the record shows that the inventory names the wrong unit.
     for host in HOSTS {
@@ -64,14 +64,4 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
     fs::write(state.join("clusters/lab.services"), services).unwrap();
     let refused = plan();
     assert!(refused.code == Some(3) && refused.stderr.contains("unit: etcd"), "{refused:#?}");
-}
-
-#[test]
-fn no_copy_of_a_built_in_runbook_makes_another_runbook_invalid() {
-    overrides::assert_runbooks_stay_valid(RELEASE);
-}
-
-#[test]
-fn on_hosts_a_cluster_is_repaired_despite_copies_of_all_built_in_runbooks() {
-    overrides::repair_cluster(RELEASE, &lab_with_keys());
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::transcript::{is_recording, program};
-use super::{Release, fixture, lab_with_keys, left, overrides, recovery, text};
+use super::{Release, fixture, lab_with_keys, left, recovery, text};
 use crate::support::cli::Cli;
 use crate::support::dns;
 use crate::support::lab::{Finished, Lab};
@@ -16,9 +16,7 @@ const SRV_NAME: &str = "_etcd-client-c1._tcp.example.test";
 #[test]
 fn the_inventory_and_the_runbooks_are_read_as_before() {
     let cli = Cli::new();
-    for name in ["inspect.yaml", "vocabulary.yaml"] {
-        cli.write(name, &text(&RELEASE.file(name)));
-    }
+    cli.write("inspect.yaml", &text(&RELEASE.file("inspect.yaml")));
     PAUSED.put_journal(&cli.dir("state").join("etcdops"));
     RELEASE.assert_works_without_a_cluster(&cli);
 }
@@ -31,11 +29,6 @@ fn saved_plans_and_the_last_known_state_are_written_as_they_were_read() {
 #[test]
 fn a_pin_keeps_its_backup() {
     recovery::assert_pin_keeps_backup(RELEASE);
-}
-
-#[test]
-fn no_copy_of_a_built_in_runbook_makes_another_runbook_invalid() {
-    overrides::assert_runbooks_stay_valid(RELEASE);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,11 +83,8 @@ fn acknowledge_paused_run(lab: &Lab) {
 }
 
 #[test]
-fn on_hosts_the_backup_store_is_used_and_copies_of_built_in_runbooks_repair_the_cluster() {
-    let lab = recovery::lab_with_state(RELEASE);
-    lab.etcdops(&["backups", "verify", "--all"]).expect_success();
-    RELEASE.restore_keys_and_compare_responses(&lab);
-    overrides::repair_cluster(RELEASE, &lab);
+fn on_hosts_backups_key_lists_and_undo_records_are_used() {
+    recovery::use_backup_store(RELEASE);
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::fs;
 
 use etcdops::engine::plan::types::Plan;
 
-use super::{Release, add_to_inventory, fixture, lab_with_keys, left, overrides, recovery, text};
+use super::transcript::{holds, program};
+use super::{Release, add_to_inventory, fixture, lab_with_keys, left, recovery, text};
 use crate::lab::repair::timer::crash;
 use crate::support::cli::{Cli, binary_path};
 use crate::support::lab::{Finished, Lab};
@@ -36,11 +37,6 @@ fn saved_plans_and_the_last_known_state_are_written_as_they_were_read() {
 #[test]
 fn a_pin_keeps_its_backup() {
     recovery::assert_pin_keeps_backup(RELEASE);
-}
-
-#[test]
-fn no_copy_of_a_built_in_runbook_makes_another_runbook_invalid() {
-    overrides::assert_runbooks_stay_valid(RELEASE);
 }
 
 #[test]
@@ -113,11 +109,12 @@ fn continue_repairs(lab: &Lab) {
 }
 
 #[test]
-fn on_hosts_the_backup_store_is_used_and_copies_of_built_in_runbooks_repair_the_cluster() {
-    let lab = recovery::lab_with_state(RELEASE);
-    lab.etcdops(&["backups", "verify", "--all"]).expect_success();
-    RELEASE.restore_keys_and_compare_responses(&lab);
-    overrides::repair_cluster(RELEASE, &lab);
+fn on_hosts_the_backup_store_is_used_and_scripts_get_the_same_responses() {
+    let lab = recovery::use_backup_store(RELEASE);
+
+    holds(&fixture(&RELEASE.file("cluster.txt")), |asked| {
+        lab.bastion().command(program().to_str().unwrap(), &asked.words).output().unwrap().into()
+    });
 }
 
 #[test]

@@ -8,8 +8,7 @@
 //! | `scenarios` | Scenarios that are only planned, for the branches that the sweep does not reach |
 //! | `plans` | The plans of those scenarios, and of each variant of the sweep on its typical cluster |
 //! | `hints` | The hints of the refused scenarios, and of runs that fail |
-//! | `released` | Digests of the same scenarios, with the runbooks of 0.6.0 as overrides |
-//! | `full_sweep` | Digests of each variant on every version and size, without and with those overrides |
+//! | `full_sweep` | Digests of each variant on every version and size |
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -57,33 +56,23 @@ fn built_in_runbooks_give_the_recorded_plans() {
     assert_no_differences(&differences);
 }
 
-#[test]
-fn copies_of_the_released_runbooks_give_the_recorded_plans() {
-    compare_digests("released", scenario::build_recorded(), &[Runbooks::with_released_overrides()]);
-}
-
+/// Each scenario is recorded as one line, with the digest of its plan.
 #[test]
 fn full_sweep_gives_the_recorded_plans() {
-    let both = [Runbooks::from_source_tree(), Runbooks::with_released_overrides()];
-    compare_digests("full_sweep", scenario::build_from_sweep(Clusters::All), &both);
-}
-
-/// Each scenario is recorded as one line, with a digest for each set of runbooks.
-fn compare_digests(directory: &str, scenarios: Vec<PlanScenario>, sets: &[Runbooks]) {
+    let runbooks = Runbooks::from_source_tree();
     let mut differences = Vec::new();
 
-    for (name, scenarios) in group_by_runbook(scenarios) {
+    for (name, scenarios) in group_by_runbook(scenario::build_from_sweep(Clusters::All)) {
         let mut text = String::new();
         for scenario in &scenarios {
-            let digests: Vec<String> = sets.iter().map(|runbooks| record_plan(scenario, runbooks).digest()).collect();
-            text += &format!("{} {}\n", digests.join(" "), scenario.title);
+            text += &format!("{} {}\n", record_plan(scenario, &runbooks).digest(), scenario.title);
         }
 
-        let path = recording_path(directory, &name);
+        let path = recording_path("full_sweep", &name);
         if !is_current(&path, &text) {
             let recorded = fs::read_to_string(&path).unwrap_or_default();
             let lines = recording::diff_lines(recorded.lines(), text.lines());
-            differences.push(format!("{directory}/{name}.txt:\n{lines}"));
+            differences.push(format!("full_sweep/{name}.txt:\n{lines}"));
         }
     }
     assert_no_differences(&differences);
@@ -93,7 +82,7 @@ fn record_plan(scenario: &PlanScenario, runbooks: &Runbooks) -> Recording {
     let recording = Recording::new(&scenario.title, &scenario.plan(runbooks));
 
     if let Some(directory) = std::env::var_os("ETCDOPS_PLANS_DIR") {
-        let directory = PathBuf::from(directory).join(runbooks.label);
+        let directory = PathBuf::from(directory);
         fs::create_dir_all(&directory).unwrap();
         let text = recording::format_file(std::slice::from_ref(&recording));
         fs::write(directory.join(scenario.title.replace(['/', ' '], "_")), text).unwrap();

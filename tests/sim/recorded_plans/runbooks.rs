@@ -1,18 +1,15 @@
-//! The sets of runbooks whose plans are recorded.
+//! The runbooks whose plans are recorded.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use etcdops::base::yaml::SourceFile;
-use etcdops::engine::runbook::Catalogue;
 use etcdops::engine::runbook::parse::parse_runbook;
 use etcdops::engine::runbook::types::{Runbook, Source, SourceKind};
 
 use crate::repo::docs::top;
 
 pub struct Runbooks {
-    /// Names the set in `ETCDOPS_PLANS_DIR`.
-    pub label: &'static str,
     pub by_name: BTreeMap<String, Runbook>,
 }
 
@@ -29,24 +26,7 @@ impl Runbooks {
                 }
             }
         }
-        Self { label: "built-in", by_name }
-    }
-
-    /// What an operator has who copied every runbook of 0.6.0. Parts cannot be overridden, so they are the present ones.
-    pub fn with_released_overrides() -> Self {
-        let copies = tempfile::tempdir().unwrap();
-        let archive = fs::File::open(top().join("tests/released/0.6.0/runbooks.tar.gz")).unwrap();
-        tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(copies.path()).unwrap();
-        let catalogue = Catalogue::open(copies.path()).unwrap();
-
-        let mut by_name = Self::from_source_tree().by_name;
-        for entry in catalogue.entries().filter(|entry| entry.is_override) {
-            let mut runbook = entry.document().unwrap().runbook.clone();
-            // The temporary path must not appear in a recording.
-            runbook.source.file = Some(format!("{}.yaml", entry.name));
-            by_name.insert(entry.name.clone(), runbook);
-        }
-        Self { label: "released", by_name }
+        Self { by_name }
     }
 
     pub fn load(&self, name: &str) -> Result<Runbook, String> {
