@@ -87,7 +87,7 @@ pub struct RenewArgs {
     #[arg(long, value_name = "DURATION", default_value = DEFAULT_VALIDITY)]
     pub valid_for: Span,
     /// Renew only certificates that expire within DURATION
-    #[arg(long = "within", alias = "ending-in", value_name = "DURATION")]
+    #[arg(long = "within", value_name = "DURATION")]
     pub ending_in: Option<Span>,
     #[command(flatten)]
     pub act: ActOptions,

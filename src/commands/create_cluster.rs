@@ -28,12 +28,6 @@ pub struct CreateClusterArgs {
     /// Set the lifetime of the certificates
     #[arg(long, value_name = "DURATION", default_value = crate::session::input::cert_args::DEFAULT_VALIDITY, requires = "tls")]
     pub valid_for: Span,
-    /// The earlier spelling of --discovery-srv
-    #[arg(long, hide = true, value_name = "DOMAIN")]
-    pub srv: Option<String>,
-    /// The earlier spelling of --discovery-srv-name
-    #[arg(long, hide = true, value_name = "NAME", requires = "srv")]
-    pub srv_name: Option<String>,
     #[command(flatten)]
     pub act: ActOptions,
 }

@@ -27,7 +27,7 @@ pub struct HistoryArgs {
     #[arg(long)]
     pub all: bool,
     /// Read this backup or snapshot file instead of taking a snapshot
-    #[arg(long, alias = "from", value_name = "BACKUP|FILE")]
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Show this many changes
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]

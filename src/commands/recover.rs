@@ -67,7 +67,7 @@ pub struct RecoverArgs {
     #[arg(help_heading = "Flags for restores")]
     pub logical: bool,
     /// Restore only these hosts (comma-separated). Also for --force-new-cluster
-    #[arg(long = "hosts", alias = "members", value_name = "HOST", value_delimiter = ',', num_args = 1..)]
+    #[arg(long = "hosts", value_name = "HOST", value_delimiter = ',', num_args = 1..)]
     #[arg(help_heading = "Flags for restores")]
     pub members: Vec<String>,
     /// Restore on host NEW instead of OLD (repeatable)
@@ -86,7 +86,7 @@ pub struct RecoverArgs {
     pub upload: Option<String>,
     /// Raise the revision by N, so that watch clients resync (default: 1000000000, or twice the highest known revision
     /// if greater). Automatic if writes may be lost
-    #[arg(long, alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "0")]
     #[arg(help_heading = "Flags for restores")]
     pub bump_revision: Option<u64>,
     /// Do not raise the revision. Watch clients such as kube-apiserver must then be restarted. Also for
@@ -97,7 +97,7 @@ pub struct RecoverArgs {
     /// Rebuild the cluster from a surviving member
     ///
     /// The others then rejoin it. The default is the member with the newest data.
-    #[arg(long = "force-new-cluster", alias = "from-survivor", value_name = "HOST", group = "method")]
+    #[arg(long = "force-new-cluster", value_name = "HOST", group = "method")]
     #[arg(num_args = 0..=1, default_missing_value = "")]
     #[arg(help_heading = "Recovery methods")]
     pub from_survivor: Option<String>,

@@ -37,7 +37,7 @@ pub struct RehearseArgs {
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
     /// Create the temporary cluster in DIR (default: in a private backup store, otherwise in /var/tmp)
-    #[arg(long, alias = "folder", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Install a systemd timer on this machine that rehearses every INTERVAL (1d, 7d)
     #[arg(long, value_name = "INTERVAL", conflicts_with = "backup")]

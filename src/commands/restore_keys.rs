@@ -36,7 +36,7 @@ pub struct RestoreKeysArgs {
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
     /// Restore from this backup or snapshot file
-    #[arg(long, alias = "backup", value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
+    #[arg(long, value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
     pub from: Option<String>,
     /// Restore the keys as of this revision. Without --from, a snapshot is saved first
     #[arg(long, value_name = "REVISION", conflicts_with = "undo", value_parser = revision::parser())]

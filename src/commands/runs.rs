@@ -53,7 +53,7 @@ pub enum RunsCommand {
         #[arg(long = "as", value_name = "FORMAT", value_enum, default_value_t, hide_possible_values = true)]
         form: ReportForm,
         /// Write to FILE (default: RUN.html or RUN.md, or stdout if it is not a terminal)
-        #[arg(long = "save", alias = "to", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+        #[arg(long = "save", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
         to: Option<PathBuf>,
     },
     /// Abandon a run for good and release its hosts

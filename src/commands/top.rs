@@ -31,10 +31,10 @@ const LARGE_KEY: u64 = 1 << 20;
 #[derive(Clone, Debug, clap::Args)]
 pub struct TopArgs {
     /// Read this backup or snapshot file instead of the live cluster
-    #[arg(long, alias = "from", value_name = "BACKUP|FILE")]
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Also show growth since this backup or snapshot file
-    #[arg(long = "compare", alias = "since", value_name = "BACKUP|FILE")]
+    #[arg(long = "compare", value_name = "BACKUP|FILE")]
     pub since: Option<String>,
     /// Group keys by this many path segments (default: 2, or one more than --prefix has)
     #[arg(long, value_name = "N")]

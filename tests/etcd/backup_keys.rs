@@ -67,7 +67,7 @@ fn top_lists_the_largest_prefixes_first() {
     add(&cli, &etcds, "first");
     etcds.control(0, &["put", "/registry/events/new", &large]);
     add(&cli, &etcds, "second");
-    let top = ["top", "--backup", "sec", "--since", "first", "-o", "json"];
+    let top = ["top", "--backup", "sec", "--compare", "first", "-o", "json"];
     let top: Value = serde_json::from_str(&cli.run(top).code(0).stdout).unwrap();
     let (events, leases) = (&top["prefixes"][0], &top["prefixes"][1]);
     assert_eq!((&events["prefix"], &events["keys"]), (&"/registry/events/".into(), &6.into()), "{top:#}");

@@ -72,7 +72,7 @@ fn every_form_is_read_without_an_inventory() {
         let _ = cli.run(["backups", "keys", path]).code(0).stdout("/app/a\nfirst\n");
         let _ = cli.run(["backups", "get", "/app/b", "--from", path, "--revision", "4"]).code(0).stdout("kept");
         let _ = cli.run(["backups", "diff", "old.db", path]).code(0).stdout("- /app/b\n");
-        let _ = cli.run(["top", "--backup", path, "--since", "old.db"]).code(0).stdout_contains(&["/app/", "GROWTH"]);
+        let _ = cli.run(["top", "--backup", path, "--compare", "old.db"]).code(0).stdout_contains(&["/app/", "GROWTH"]);
         assert_eq!(json(&cli, &["history", "--backup", path])["changes"][0]["key"], "/app/b", "{path}");
     }
     let booted = json(&cli, &["backups", "verify", "--boot", "a b.gz"]);
@@ -108,7 +108,7 @@ fn a_file_is_salvaged_and_rehearsed_without_a_cluster() {
     assert!(rehearsal["failure"].is_null() && rehearsal["took_ms"].as_u64() > Some(0), "{rehearsal}");
     let salvaged = json(&cli, &["backups", "salvage", "new.db"]);
     let _ =
-        cli.run(["backups", "get", "/app/a", "--backup", salvaged["path"].as_str().unwrap()]).code(0).stdout("kept");
+        cli.run(["backups", "get", "/app/a", "--from", salvaged["path"].as_str().unwrap()]).code(0).stdout("kept");
     let _ = cli.run(["rehearse", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
 }
 

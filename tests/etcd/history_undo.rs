@@ -270,7 +270,7 @@ fn a_key_argument_is_literal_if_that_matches_and_printed_commands_are_exact() {
         let query = |words: &[&str]| json(&cli, &[words, &[argument], flags].concat());
         assert_eq!(query(&["backups", "get", "--from", &backup])["key"], meant);
         assert_eq!(query(&["backups", "keys", &backup, "--prefix"])["keys"], serde_json::json!([meant]));
-        let usage = query(&["top", "--since", &backup, "--prefix"]).to_string();
+        let usage = query(&["top", "--compare", &backup, "--prefix"]).to_string();
         assert!(usage.contains(&serde_json::json!(meant).to_string()), "{usage}");
         for selector in [&[argument][..], &["--prefix", argument]] {
             writer.send(&[(meant.to_owned(), None)]);

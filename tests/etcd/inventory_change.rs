@@ -18,7 +18,7 @@ impl World {
     fn new() -> Self {
         let world = Self(Cli::new());
         let etcd = etcd::binary_dir(etcd::DEFAULT_VERSION);
-        let up = ["playground", "up", "--spare", "1", "--etcd", etcd.to_str().unwrap()];
+        let up = ["playground", "up", "--spares", "1", "--etcd", etcd.to_str().unwrap()];
         let _ = world.0.run(up).code(0);
         world
     }

@@ -185,7 +185,7 @@ fn one_member_and_a_spare_start_on_every_version() {
         let dir = binary_dir(version);
         let play = Play::new();
         let program = dir.join("etcd");
-        let words = ["playground", "up", "--members", "1", "--spare", "1", "--etcd", program.to_str().unwrap()];
+        let words = ["playground", "up", "--members", "1", "--spares", "1", "--etcd", program.to_str().unwrap()];
         let _ = play.run(&words).code(0).stdout_contains(&[&format!("1 member, etcd {version}")]);
         let status = play.status();
         assert_eq!(status["hosts"][0]["role"], "leader", "{status:#}");

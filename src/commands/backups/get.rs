@@ -34,7 +34,7 @@ pub struct GetArgs {
     #[arg(long)]
     pub escaped: bool,
     /// Read this backup or snapshot file (default: the newest backup)
-    #[arg(long, alias = "backup", value_name = "BACKUP|FILE")]
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub from: Option<String>,
     /// Read the value as of this revision (default backup: the newest that has it)
     #[arg(long, value_name = "REVISION", value_parser = revision::parser())]

@@ -20,12 +20,6 @@ pub(super) async fn load_and_check(
     context: &Context,
     args: &CreateClusterArgs,
 ) -> Result<(Settings, Option<Discovery>), Failure> {
-    if let Some(domain) = &args.srv {
-        let settings = Box::pin(inventory::load_or_create(context, args)).await?;
-        let discovery = Discovery { domain: domain.clone(), name: args.srv_name.clone() };
-        check_records(context, &settings, &args.hosts, &discovery).await?;
-        return Ok((settings, Some(discovery)));
-    }
     let Some(domain) = &context.global.discovery_srv else {
         return Ok((Box::pin(inventory::load_or_create(context, args)).await?, None));
     };

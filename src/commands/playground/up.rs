@@ -37,7 +37,7 @@ pub struct UpArgs {
     pub(super) members: Option<usize>,
 
     /// Add N spare hosts for new members (default: 0, or 3 with --sample)
-    #[arg(long, alias = "spare", value_name = "N")]
+    #[arg(long, value_name = "N")]
     pub(super) spares: Option<usize>,
 
     /// Use this etcd binary or directory (default: etcd on PATH)

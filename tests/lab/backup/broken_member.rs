@@ -60,7 +60,7 @@ fn host_that_cannot_start_etcd_is_backed_up_and_restored_from() {
     in_data(&lab, "etcd-1", &format!("systemctl mask --now etcd; {READ_ONLY}"));
     run(&lab, "backup --offline etcd-1 --yes", 0);
     run(&lab, "run salvage --set hosts=etcd-1 --yes", 0);
-    run(&lab, "recover --from-copy etcd-1 --members etcd-2,etcd-3 --yes", 0);
+    run(&lab, "recover --from-copy etcd-1 --hosts etcd-2,etcd-3 --yes", 0);
     assert_eq!(lab.keys_of_voters(&["etcd-2", "etcd-3"]), keys(0..8));
     assert_stopped(&lab, "etcd-1");
 }

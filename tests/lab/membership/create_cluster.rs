@@ -140,7 +140,7 @@ fn members_find_each_other_through_dns() {
 
     server.set_records(&records);
     lab.exec("etcd-2", "echo nameserver 127.0.0.1 >/etc/resolv.conf");
-    let blind = create(&["--srv", "example.org", "--srv-name", "tools"]);
+    let blind = create(&srv);
     assert!(blind.code == Some(3) && blind.stderr.contains("etcd-2"), "{blind:#?}");
     lab.use_name_server("etcd-2");
     let created = create(&srv);

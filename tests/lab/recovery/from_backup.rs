@@ -110,7 +110,7 @@ fn restore_rejects_a_corrupt_backup_and_survives_missing_tools_and_a_kill() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"]);
     backed_up(&lab);
 
-    let door = plan_of(&lab, &["recover", "--from-backup", "--bump", "1000"]);
+    let door = plan_of(&lab, &["recover", "--from-backup", "--bump-revision", "1000"]);
     let run = plan_of(&lab, &["run", "recover-from-backup", "--set", "bump=1000"]);
     assert_eq!(door, run, "the door is the runbook with its parameters");
 
@@ -284,7 +284,7 @@ fn cluster_is_restored_onto_fewer_or_other_hosts() {
     };
 
     // One host, raised above all that was seen; then two more.
-    let done = lab.etcdops(&[&from[..], &["--members", "etcd-1", "--bump-revision"]].concat());
+    let done = lab.etcdops(&[&from[..], &["--hosts", "etcd-1", "--bump-revision"]].concat());
     let message = format!("{}{}", done.stdout, done.stderr);
     assert_eq!(done.code, Some(0), "{message}");
     let flat = message.split_whitespace().collect::<Vec<_>>().join(" ");

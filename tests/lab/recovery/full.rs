@@ -162,7 +162,7 @@ fn restore_from_a_data_directory_prompts_once_and_uses_the_named_hosts() {
     for host in THREE {
         lab.exec(host, "systemctl stop etcd");
     }
-    let command = ["recover", "--from-copy", "etcd-1", "--members", "etcd-1,etcd-2"];
+    let command = ["recover", "--from-copy", "etcd-1", "--hosts", "etcd-1,etcd-2"];
     assert!(ends(&lab, &[&command[..], &["--plan"]].concat(), 0).contains("Restore lab from"));
     assert!(!ends(&lab, &["backups", "list", "-o", "json"], 0).contains("etcd-1"), "--plan has stored a backup");
     run_with_answers(lab.bastion(), &command.join(" "), &[(PROCEED, "y")], 0);

@@ -56,7 +56,7 @@ pub fn leaves_for_another_host(lab: &Lab, backup: &str) {
 pub fn leaves_with_its_log(lab: &Lab, from: &[&str], log: &str) {
     lab.exec("etcd-4", &format!("mkdir -m 700 {DIR}"));
     let place = format!("etcd-4:{DIR}");
-    let more = ["--members", "etcd-1,etcd-2", "--old-data-to", &place];
+    let more = ["--hosts", "etcd-1,etcd-2", "--old-data-to", &place];
     let done = lab.etcdops(&[from, &more].concat());
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
     assert_eq!(lab.etcdctl(&["--endpoints", "http://etcd-1:2379", "get", "--print-value-only", "key7"]), "value7\n");
