@@ -22,6 +22,7 @@ pub mod observe;
 pub mod op;
 pub mod playground;
 pub mod procedures;
+pub mod retired;
 pub mod session;
 pub mod step;
 pub mod transport;

@@ -53,15 +53,14 @@ pub mod read_marker;
 pub mod read_part;
 pub mod reboot;
 pub mod reconfigure;
-pub mod relay_file;
 pub mod reload;
 pub mod remove_old_data_dirs;
-pub mod rename;
 pub mod renew_certificates;
 pub mod restart;
 pub mod restart_without;
 pub mod restore;
 pub mod restore_files;
+pub mod retired;
 pub mod run;
 pub mod run_query;
 pub mod sample;
@@ -72,7 +71,6 @@ pub mod send_data;
 pub mod served_certificates;
 pub mod service_records;
 pub mod set_override;
-pub mod set_owner;
 pub mod start;
 pub mod start_control_plane;
 pub mod stat;
@@ -305,7 +303,6 @@ operations! {
         append_journal::AppendJournal,
         append_wal::AppendWal,
         arm_revert_timer::ArmRevertTimer,
-        relay_file::RelayFile,
         clear_marker::ClearMarker,
         archive_data_dir::ArchiveDataDir,
         delete_data::DeleteData,
@@ -318,7 +315,6 @@ operations! {
         make_certificates::MakeCertificates,
         make_directories::MakeDirectories,
         move_aside::MoveAside,
-        set_owner::SetOwner,
         restore_files::RestoreFiles,
         put_file::PutFile,
         raise_revision::RaiseRevision,
@@ -326,11 +322,13 @@ operations! {
         reconfigure::Reconfigure,
         reload::Reload,
         remove_old_data_dirs::RemoveOldDataDirs,
-        rename::Rename,
         renew_certificates::RenewCertificates,
         restart::Restart,
         restart_without::RestartWithout,
         restore::Restore,
+        retired::RelayFile,
+        retired::Rename,
+        retired::SetOwner,
         run::Run,
         send_data::SendData,
         set_override::SetOverride,

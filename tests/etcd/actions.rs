@@ -22,7 +22,6 @@ steps:
   - {id: ask, do: {http.request: {url: '${{ member }}/version'}}}
   - {id: write, hosts: etcd-1, do: {file.write: {path: '${{ folder }}/a b', content: \"it's\\n$(x) `y`\\n\", mode: '640'}}}
   - {id: told, hosts: etcd-1, do: {file.write: {path: '${{ folder }}/told', content: '${{ steps.ask.body }}'}}}
-  - {id: move, hosts: etcd-1, do: {file.move: {from: '${{ steps.write.path }}', to: '${{ folder }}/c'}}}
   - {id: aside, hosts: etcd-1, do: {file.move_aside: {path: '${{ folder }}/old'}}}
 ";
 
@@ -43,7 +42,7 @@ fn text(path: &Path) -> String {
 }
 
 #[test]
-fn file_and_http_actions_work_and_overwrite_nothing() {
+fn file_and_http_actions_work() {
     let world = World::new();
     world.0.write("book.yaml", BOOK);
     world.0.write("files/old/data", "kept\n");
@@ -57,21 +56,13 @@ fn file_and_http_actions_work_and_overwrite_nothing() {
     assert!(!dir.join("told").exists() && dir.join("old").exists());
 
     let _ = world.0.run(arguments(&dir, &member)).code(0);
-    assert_eq!(text(&dir.join("c")), "it's\n$(x) `y`\n");
-    assert!(!dir.join("a b").exists(), "it was moved");
+    assert_eq!(text(&dir.join("a b")), "it's\n$(x) `y`\n");
     let told: Value = serde_json::from_str(&text(&dir.join("told"))).unwrap();
     assert!(told["etcdserver"].is_string(), "{told}");
     let run = world.runs()[0]["id"].as_str().unwrap().to_owned();
     assert!(!dir.join("old").exists());
     assert_eq!(text(&dir.join(format!("old.etcdops-{run}.old/data"))), "kept\n");
 
-    // An existing file at the destination is not overwritten.
-    fs::rename(dir.join("c"), dir.join("d")).unwrap();
-    world.0.write("files/c", "somebody else's\n");
-    let failed = world.0.run(arguments(&dir, &member)).code(1);
-    let _ = failed.stderr_contains(&["are both there"]);
-    assert_eq!(text(&dir.join("c")), "somebody else's\n");
-    assert_eq!(text(&dir.join("a b")), "it's\n$(x) `y`\n");
     what_manual_prints_can_be_typed(&world);
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 42] = [
+const LAYERS: [&str; 43] = [
     "base",
     "cluster",
     "findings",
@@ -39,6 +39,7 @@ const LAYERS: [&str; 42] = [
     "procedures/statefulset",
     "connect",
     "playground",
+    "retired",
     "engine/registry",
     "engine/runbook",
     "engine/plan",
@@ -55,7 +56,7 @@ const LAYERS: [&str; 42] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 31] = [
+const PURE: [&str; 32] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -83,6 +84,7 @@ const PURE: [&str; 31] = [
     "procedures/certs/enable",
     "procedures/certs/expiry",
     "procedures/certs/inherit",
+    "retired",
     "engine/registry",
     "engine/runbook",
     "engine/plan",

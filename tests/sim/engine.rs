@@ -23,6 +23,7 @@ mod promises;
 mod recovery;
 mod refusals;
 mod request_counts;
+mod retired;
 mod reverted_stop;
 mod revision_bump;
 mod runbook_format;

@@ -17,6 +17,7 @@ pub mod past;
 pub mod patroni;
 pub mod proxy;
 pub mod repair;
+pub mod retired;
 pub mod rng;
 pub mod runs;
 pub mod s3;

@@ -18,6 +18,7 @@ use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
+use crate::retired;
 use crate::step::actions::{file_put, file_write, host_run, http_request, local_run, messages};
 use crate::step::api_server::endpoints::{API_SERVERS, KEEPS_A_MEMBER};
 use crate::step::checks::command;
@@ -32,14 +33,21 @@ pub use conditions::CONDITIONS;
 pub use outputs::list_outputs;
 pub use supplied::add_supplied_parameters;
 
+/// The kind of an action that runbooks can use.
 pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
     ACTIONS.iter().copied().find(|kind| kind.name == name)
 }
 
+/// The kind of an action in a plan. The plan of an earlier release may have one that runbooks can no longer use.
+pub fn planned_action_kind(named: &Invocation) -> Option<&'static ActionKind> {
+    retired::find_action_kind(named).or_else(|| action_kind(&named.name))
+}
+
 /// Builds an action from its name and bound parameters.
 pub fn build_action(named: &Invocation) -> Result<Box<dyn Action>, String> {
-    let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
-    (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
+    let kind = planned_action_kind(named).ok_or_else(|| format!("unknown action `{}`", named.name))?;
+    let with = retired::upgrade_parameters(named);
+    (kind.build)(&with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 /// The effects of an action. They are unknown if it cannot be built, or if it changes something and declares nothing.
@@ -178,7 +186,8 @@ const HOST_MARK: &str = "x-host";
 /// Builds a condition from its name and bound parameters.
 pub fn build_condition(named: &Invocation) -> Result<Box<dyn Condition>, String> {
     let kind = condition_kind(&named.name).ok_or_else(|| format!("unknown condition `{}`", named.name))?;
-    (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
+    let with = retired::upgrade_parameters(named);
+    (kind.build)(&with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 #[cfg(test)]
@@ -228,6 +237,20 @@ mod tests {
             fill_host_parameter(&mut named, "etcd-1");
             assert!(named.with.to_string().contains("etcd-1"), "{named:?}");
             if let Err(reason) = build_condition(&named) {
+                panic!("{reason}");
+            }
+        }
+    }
+
+    #[test]
+    fn retired_conditions_of_stored_plans_are_built() {
+        for (name, with) in [
+            ("disk", json!({ "of": ["etcd-1"], "free": 2, "helper": "etcd-2", "helping": 1 })),
+            ("disk", json!({ "of": ["etcd-1"], "free": 2, "helper": null, "helping": 1 })),
+            ("restorable", json!({ "on": ["etcd-1"], "version": null, "bump": 0, "helper": "etcd-2" })),
+            ("restorable", json!({ "on": ["etcd-1"], "version": null, "bump": 0, "helper": null, "lent": true })),
+        ] {
+            if let Err(reason) = build_condition(&Invocation { name: name.to_owned(), with }) {
                 panic!("{reason}");
             }
         }

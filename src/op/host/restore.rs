@@ -31,7 +31,7 @@ pub struct Restore {
     pub token: String,
     /// Raise the revision by this number.
     pub bump: u64,
-    /// Pack the result into an archive, for a host that lacks the tool.
+    /// Pack the result into an archive, for a host that lacks the tool. Only an action in `src/retired` sets it.
     pub pack: bool,
     /// The directory within the archive that holds the data.
     pub archive_subdir: Option<String>,

@@ -4,8 +4,7 @@
 //!   `create-cluster`
 //! - Runbooks: `add-member`, `join-member`, `remove-member`, `replace-member`, `promote-member`, `update-member`,
 //!   `converge`, `create-cluster`
-//! - Actions: `member.add`, `member.order`, `member.promote`, `member.remove`, `member.update`, `members.tell`,
-//!   `service.listen`, `service.unused`
+//! - Actions: `member.add`, `member.promote`, `member.remove`, `member.update`, `members.tell`, `service.listen`
 //! - Facts that decide for a runbook: `member.advice`, `member.joining`, `member.removal`, `member.replacement`,
 //!   `members.resizing`
 //! - Conditions: `bootstrap`, `dns`, `listens`, `members`, `members_listen`, `peers`, `spares`, `unused`, `version`

@@ -23,8 +23,6 @@ use crate::step::{
 pub struct FilePut {
     /// Upload this backup.
     pub backup: Option<Deferred<String>>,
-    /// Upload this local etcd binary, such as `etcdutl`.
-    pub tool: Option<String>,
     /// Upload this local file. Requires `sha256`.
     pub local: Option<String>,
     /// The digest of the file, 64 hex digits.
@@ -35,8 +33,6 @@ pub struct FilePut {
     pub mode: Option<String>,
     /// `user` or `user:group`.
     pub owner: Option<String>,
-    /// Has no effect. It is accepted so that older runbooks and plans keep working.
-    pub like: Option<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").with_outputs(OUTPUT);
@@ -49,10 +45,9 @@ impl FilePut {
         match &self.path {
             Some(path) => path.known().cloned(),
             None => {
-                let name = match (&self.backup, &self.tool) {
-                    (Some(backup), _) => format!("{}.db", backup.known()?),
-                    (None, Some(tool)) => tool.clone(),
-                    (None, None) => self.local.as_deref()?.rsplit('/').next().unwrap_or_default().to_owned(),
+                let name = match &self.backup {
+                    Some(backup) => format!("{}.db", backup.known()?),
+                    None => self.local.as_deref()?.rsplit('/').next().unwrap_or_default().to_owned(),
                 };
                 context.run_file_path(&name)
             }
@@ -65,10 +60,6 @@ impl FilePut {
 
     /// The path and digest of the file on the bastion, from the parameters or the backup store.
     fn source(&self, observations: &Observations) -> Result<(String, String), String> {
-        if let Some(tool) = &self.tool {
-            let found = observations.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
-            return Ok((found.path.clone(), found.sha256.clone()));
-        }
         let Some(backup) = &self.backup else {
             let given = self.local.clone().zip(self.sha256.clone());
             return given.ok_or_else(|| "neither a backup nor a file with its digest is named".to_owned());
@@ -99,20 +90,18 @@ impl Action for FilePut {
     fn describe(&self, context: &StepContext<'_>) -> String {
         let what = match (&self.backup, &self.local) {
             (Some(backup), _) => format!("backup {backup}"),
-            (None, local) => local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
+            (None, local) => local.clone().unwrap_or_default(),
         };
         let path = self.path(context).map_or_default(|path| format!(" to {path}"));
         format!("send {what}{path}")
     }
 
     fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
-        match (&self.backup, &self.tool, &self.local, &self.sha256) {
-            (Some(_), None, None, None) | (None, Some(_), None, None) | (None, None, Some(_), Some(_)) => Ok(()),
-            (Some(_), None, None, Some(_)) => {
-                Err("file.put of a backup takes its digest from the backup store".to_owned())
-            }
-            (None, None, Some(local), None) => Err(format!("file.put needs `sha256`: type `sha256sum {local}`")),
-            _ => Err("file.put needs exactly one of `backup`, `tool` and `local`".to_owned()),
+        match (&self.backup, &self.local, &self.sha256) {
+            (Some(_), None, None) | (None, Some(_), Some(_)) => Ok(()),
+            (Some(_), None, Some(_)) => Err("file.put of a backup takes its digest from the backup store".to_owned()),
+            (None, Some(local), None) => Err(format!("file.put needs `sha256`: type `sha256sum {local}`")),
+            _ => Err("file.put needs exactly one of `backup` and `local`".to_owned()),
         }
     }
 
@@ -147,7 +136,7 @@ impl Action for FilePut {
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let local = match &self.backup {
             Some(backup) => format!("BACKUP_STORE/{backup}/snapshot.db"),
-            None => self.local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
+            None => self.local.clone().unwrap_or_default(),
         };
         let path = self.path(context).unwrap_or_default();
         let op = self.put(local, path, self.sha256.clone().unwrap_or_default());
@@ -169,12 +158,9 @@ mod tests {
             effect.unwrap().is_ok()
         };
         assert!(is_accepted(json!({ "backup": "b-1" })));
-        assert!(is_accepted(json!({ "backup": "b-1", "like": "/var/lib/etcd/member/snap/db" })));
-        assert!(is_accepted(json!({ "tool": "etcdutl" })));
         assert!(is_accepted(json!({ "local": "/srv/a", "sha256": "0" })));
         assert!(!is_accepted(json!({ "local": "/srv/a" })), "it has no digest");
-        assert!(!is_accepted(json!({ "backup": "b-1", "tool": "etcdutl" })));
-        let both = json!({ "tool": "etcdutl", "local": "/srv/a", "sha256": "0" });
-        assert!(!is_accepted(both), "the tool would be sent in the place of the file");
+        let both = json!({ "backup": "b-1", "local": "/srv/a", "sha256": "0" });
+        assert!(!is_accepted(both), "the backup would be sent in the place of the file");
     }
 }

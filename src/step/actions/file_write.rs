@@ -99,12 +99,12 @@ impl FileWrite {
 }
 
 /// `0640` and `640` are the same.
-pub(super) fn same_mode(wanted: &str, found: &str) -> bool {
+pub(crate) fn same_mode(wanted: &str, found: &str) -> bool {
     wanted.trim_start_matches('0') == found.trim_start_matches('0')
 }
 
 /// Compares the groups only if `wanted` names one.
-pub(super) fn same_owner(wanted: &str, found: &str) -> bool {
+pub(crate) fn same_owner(wanted: &str, found: &str) -> bool {
     match wanted.split_once(':') {
         Some((user, "")) => found.split(':').next() == Some(user),
         Some(_) => wanted == found,

@@ -5,11 +5,8 @@ pub mod config_freeze;
 pub mod declarations;
 pub mod etcd_configure;
 pub mod etcd_swap;
-pub mod file_carry;
 pub mod file_discard;
-pub mod file_move;
 pub mod file_move_aside;
-pub mod file_own;
 pub mod file_put;
 pub mod file_swap;
 pub mod file_write;
@@ -38,13 +35,10 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     config_freeze::CONFIG_FREEZE,
     config_freeze::CONFIG_THAW,
     file_put::KIND,
-    file_carry::KIND,
     file_discard::KIND,
     file_write::KIND,
-    file_move::KIND,
     file_move_aside::KIND,
     file_swap::KIND,
-    file_own::KIND,
     host_run::KIND,
     local_run::KIND,
     http_request::KIND,

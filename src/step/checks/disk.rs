@@ -62,11 +62,6 @@ pub struct DiskSpace {
     pub kept_in_backups: bool,
     /// The command of this plan. It is suggested with `--old-data-to` if that would free enough space.
     pub command: Option<String>,
-    /// The host that builds data directories for other hosts, one at a time.
-    pub helper: Option<String>,
-    /// The additional space that the helper needs for one data directory.
-    #[schemars(extend("x-bytes" = true))]
-    pub helping: f64,
     /// Advice if there is too little space.
     pub hint: Option<String>,
 }
@@ -144,14 +139,13 @@ struct Keeper<'a> {
 type Leaving<'a> = BTreeMap<&'a str, &'a OldDataState>;
 
 impl DiskSpace {
-    /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
+    /// All hosts to check. The host that keeps old data comes last, unless it is among the named ones.
     fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
         let mut all = hosts_or_default(&self.of, context);
-        let keeper = self.keeper().map(|keeper| keeper.host);
-        for other in [keeper, self.helper.as_deref()].into_iter().flatten() {
-            if !all.contains(&other) {
-                all.push(other);
-            }
+        if let Some(keeper) = self.keeper()
+            && !all.contains(&keeper.host)
+        {
+            all.push(keeper.host);
         }
         all
     }
@@ -167,18 +161,14 @@ impl DiskSpace {
     fn list_wanted_space(&self, context: &StepContext<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
         let in_inventory = context.cluster.host(host);
         let is_named = self.of.is_empty() || self.of.iter().any(|named| named == host);
-        let is_helper = self.helper.as_deref() == Some(host);
 
         let mut wanted = Vec::new();
         if is_named {
             wanted.extend(self.list_etcd_space(host, in_inventory, leaving));
         }
 
-        if (is_named || is_helper)
-            && let Some(in_inventory) = in_inventory
-        {
-            let for_others = if is_helper { self.helping } else { 0.0 };
-            wanted.push(SpaceWanted { path: in_inventory.state_root(), bytes: self.own + for_others, freed: 0.0 });
+        if is_named && let Some(in_inventory) = in_inventory {
+            wanted.push(SpaceWanted { path: in_inventory.state_root(), bytes: self.own, freed: 0.0 });
         }
 
         if let Some(keeper) = self.keeper()
@@ -409,9 +399,6 @@ impl Condition for DiskSpace {
 
         if !self.senders.is_empty() {
             text.push_str(", or more to replay a long WAL");
-        }
-        if let Some(helper) = &self.helper {
-            text.push_str(&format!(", and {helper} {} more to restore for others", format_size(self.helping)));
         }
         if self.backup_store > 0.0 {
             text.push_str(&format!(", and this machine {} for backups", format_size(self.backup_store)));

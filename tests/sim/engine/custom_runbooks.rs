@@ -121,7 +121,6 @@ fn file_actions_on_the_data_directory_count_as_data_changes() {
     let (world, cluster) = three_members();
     for (action, expected) in [
         ("file.write: {path: /var/lib/etcd/default/member/snap/db, content: x}", ChangeLevel::Data),
-        ("file.move: {from: /srv/other, to: /var/lib/etcd/default/member}", ChangeLevel::Data),
         ("file.move_aside: {path: '${{ steps.stop.data_dir }}'}", ChangeLevel::Data),
         ("file.write: {path: /etc/motd, content: x}", ChangeLevel::Nothing),
     ] {

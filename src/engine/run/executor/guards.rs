@@ -14,7 +14,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::HoldRole;
-use crate::engine::registry::{action_kind, is_acceptable};
+use crate::engine::registry::{is_acceptable, planned_action_kind};
 use crate::engine::run::driver::{Driver, Halt, Reuse};
 use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
@@ -432,7 +432,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
     fn is_on_unused_hosts(&self, model: &Model) -> bool {
         let is_unused = |host: &String| model.on_host(host).is_none() && model.stopped.contains(host);
         self.step.calls.iter().all(|call| {
-            let on_hosts = action_kind(&call.action.name).is_some_and(|kind| kind.on_hosts);
+            let on_hosts = planned_action_kind(&call.action).is_some_and(|kind| kind.on_hosts);
             on_hosts && !call.starts_member() && call.host.as_ref().is_some_and(is_unused)
         })
     }

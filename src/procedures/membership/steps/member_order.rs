@@ -1,7 +1,4 @@
-//! The action `member.order`.
-
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+//! Decides whether a replacement adds the new member or removes the old one first.
 
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
@@ -9,37 +6,24 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, membership, observation};
+use crate::step::{NotDone, StepContext, membership, observation};
 
-/// Simulates a replacement in both orders and decides whether to add or remove first. Read-only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct MemberOrder {
+/// The replacement whose order is to be chosen.
+pub(super) struct MemberOrder {
     /// The member to replace: hex ID, name or host.
-    pub member: String,
+    pub(super) member: String,
     /// The host of the new member.
-    #[schemars(extend("x-host" = true))]
-    pub host: String,
+    pub(super) host: String,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberOrder>("member.order").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::bool("add_first", "The new member is added before the old one is removed."),
-    Output::text(
-        "initial_cluster",
-        "The new member's `initial-cluster` after the removal. Empty if its host has no peer URL.",
-    ),
-    Output::text("why", "The reason for the order."),
-    Output::text("warning", "A warning if the old member's data differs from the majority's, otherwise empty."),
-];
-
-/// The output of the action.
-#[derive(Serialize)]
 pub(super) struct ChosenOrder {
+    /// The new member is added before the old one is removed.
     pub(super) add_first: bool,
+    /// The new member's `initial-cluster` after the removal. Empty if its host has no peer URL.
     pub(super) initial_cluster: String,
+    /// The reason for the order, as the plan shows it.
     pub(super) why: String,
+    /// Empty unless the old member's data differs from the majority's.
     pub(super) warning: String,
 }
 
@@ -140,6 +124,7 @@ impl MemberOrder {
         Ok(membership::format_initial_cluster(urls.chain([format!("{}={url}", self.host)])))
     }
 
+    /// Removes a member with diverged data first. Otherwise simulates both orders, and takes the safer one.
     pub(super) fn choose(
         &self,
         context: &StepContext<'_>,
@@ -172,24 +157,6 @@ impl MemberOrder {
             None => String::new(),
         };
         Ok(ChosenOrder { add_first, initial_cluster, why: reason, warning })
-    }
-}
-
-impl Action for MemberOrder {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
-
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("choose the order for replacing {}", self.member)
-    }
-
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(json!(self.choose(context, observations)?))
     }
 }
 
@@ -244,7 +211,7 @@ mod tests {
                 order.initial_cluster(context, &observed).unwrap(),
                 "etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380,etcd-4=http://etcd-4:2380"
             );
-            let unknown_host = MemberOrder { host: "etcd-9".to_owned(), ..order.clone() };
+            let unknown_host = MemberOrder { member: "etcd-3".to_owned(), host: "etcd-9".to_owned() };
             assert_eq!(unknown_host.initial_cluster(context, &observed).unwrap(), "");
         });
     }

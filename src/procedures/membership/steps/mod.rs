@@ -3,7 +3,7 @@
 pub mod member_add;
 pub mod member_advice;
 pub mod member_joining;
-pub mod member_order;
+mod member_order;
 pub mod member_promote;
 pub mod member_removal;
 pub mod member_remove;
@@ -24,7 +24,6 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     member_remove::KIND,
     member_promote::KIND,
     member_update::KIND,
-    member_order::KIND,
     member_replacement::KIND,
     member_advice::KIND,
     member_removal::KIND,
@@ -32,5 +31,4 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     members_resizing::KIND,
     members_tell::KIND,
     service_listen::KIND,
-    service_unused::KIND,
 ];

@@ -1,7 +1,4 @@
-//! The action `service.unused`.
-
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+//! Detects the etcd that a package starts when it is installed: a cluster of one on loopback, without client data.
 
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Id;
@@ -9,34 +6,6 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::LISTEN_PEER_URLS;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
-
-/// Detects the etcd that a package starts when it is installed: a cluster of one on loopback, without client data.
-/// Read-only.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub struct ServiceUnused {}
-
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceUnused>("service.unused")
-    .with_outputs(&[Output::bool("running", "Such an etcd is running.")]);
-
-impl Action for ServiceUnused {
-    fn effects(&self) -> Effects {
-        Effects::NONE
-    }
-
-    fn risk(&self) -> Risk {
-        Risk::ReadOnly
-    }
-
-    fn describe(&self, _context: &StepContext<'_>) -> String {
-        "check for an unused etcd".to_owned()
-    }
-
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(json!({ "running": runs_unused_etcd(context.host_name(), observations) }))
-    }
-}
 
 /// An etcd that cannot be read counts as used.
 pub(super) fn runs_unused_etcd(host: &str, observations: &Observations) -> bool {

@@ -36,7 +36,7 @@ pub struct EtcdRestore {
     /// The file is an archive from `etcdctl backup`. The result must be started with `force-new-cluster`.
     #[serde(default)]
     pub v2_backup: bool,
-    /// The file is an archive of a data directory, from an offline backup or `etcd.restore_for`. It is only unpacked.
+    /// The file is an archive of a data directory from an offline backup. It is only unpacked.
     #[serde(default)]
     pub packed: bool,
     /// The members of the new cluster, as `name=peer-url,…`; the same on every host.
@@ -44,9 +44,6 @@ pub struct EtcdRestore {
     /// The member's name in the new cluster. Default: the name in the unit.
     #[serde(default)]
     pub name: Option<String>,
-    /// Use the `etcdutl` that this run uploaded with `file.put`.
-    #[serde(default)]
-    pub lent: bool,
     /// The name of the backup in `file`. With it, etcdops builds the data directory, and the host needs no tool.
     #[serde(default)]
     pub build: Option<String>,
@@ -64,7 +61,7 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// A unique cluster token: with that of the old cluster, old members could join.
-pub(super) fn token(context: &StepContext<'_>) -> String {
+pub(crate) fn token(context: &StepContext<'_>) -> String {
     format!("etcdops-{}", context.run)
 }
 
@@ -93,7 +90,7 @@ pub fn find_fitting_tool(service: &ServiceState, host: &str, bump: u64) -> Resul
 }
 
 /// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
-pub(super) fn restore_probe(
+pub(crate) fn restore_probe(
     context: &StepContext<'_>,
     observations: &Observations,
     into: &str,
@@ -131,7 +128,7 @@ pub(super) fn restore_probe(
 }
 
 /// The call for a restore, with enough time for a large database.
-pub(super) fn restore_call(context: &StepContext<'_>, restore: Restore) -> Call {
+pub(crate) fn restore_call(context: &StepContext<'_>, restore: Restore) -> Call {
     observation::slow_host_call(context, restore, Span::seconds(600))
 }
 
@@ -192,9 +189,6 @@ impl EtcdRestore {
         if self.build.is_some() {
             return Ok(BUILT_IN.to_owned());
         }
-        if self.lent {
-            return Ok(context.run_file_path("etcdutl").unwrap_or_default());
-        }
 
         let (tool, _) = find_fitting_tool(service, host, self.bump())?;
         Ok(service.tool_command(tool).to_owned())
@@ -202,6 +196,16 @@ impl EtcdRestore {
 
     fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
         let tool = self.choose_tool(context, service)?;
+        self.restore_with_tool(context, service, &tool)
+    }
+
+    /// The operation that builds the data directory for this service. `tool` is the command that runs on the host.
+    pub(crate) fn restore_with_tool(
+        &self,
+        context: &StepContext<'_>,
+        service: &ServiceState,
+        tool: &str,
+    ) -> Result<Restore, String> {
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
@@ -215,13 +219,24 @@ impl EtcdRestore {
         Ok(Restore {
             data_dir: service.storage.data_dir.clone().unwrap_or_default(),
             user: service.unit.user.clone(),
-            ..self.restore_with(context, &tool, name, urls.join(","))
+            ..self.restore_with(context, tool, name, urls.join(","))
         })
+    }
+
+    /// The call that creates missing parent directories, or else the call of the restore itself.
+    pub(crate) fn choose_call(&self, context: &StepContext<'_>, service: &ServiceState, restore: Restore) -> Call {
+        // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
+        let is_needed = |dir: &str| !service.is_active() && self.restores_below(dir);
+        if let Some(create) = MakeDirectories::for_service(service, is_needed) {
+            return observation::host_call(context, create);
+        }
+
+        restore_call(context, restore)
     }
 }
 
 /// The part of a plan's text about raised revisions.
-pub(super) fn describe_bump(bump: u64) -> String {
+pub(crate) fn describe_bump(bump: u64) -> String {
     if bump == 0 { String::new() } else { format!(", revisions raised by {bump}") }
 }
 
@@ -280,8 +295,8 @@ impl Action for EtcdRestore {
         if !self.into.contains(".etcdops-") {
             return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
         }
-        if self.build.is_some() && (self.lent || self.archive_subdir().is_some()) {
-            return Err("`build` cannot be combined with `lent`, `packed` or `v2_backup`".to_owned());
+        if self.build.is_some() && self.archive_subdir().is_some() {
+            return Err("`build` cannot be combined with `packed` or `v2_backup`".to_owned());
         }
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
     }
@@ -293,14 +308,7 @@ impl Action for EtcdRestore {
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let restore = self.restore(context, service).ok()?;
-
-        // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
-        let is_needed = |dir: &str| !service.is_active() && self.restores_below(dir);
-        if let Some(create) = MakeDirectories::for_service(service, is_needed) {
-            return Some(observation::host_call(context, create));
-        }
-
-        Some(restore_call(context, restore))
+        Some(self.choose_call(context, service, restore))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {

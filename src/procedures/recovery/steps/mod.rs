@@ -12,7 +12,6 @@ pub mod etcd_force_new_cluster;
 pub mod etcd_prove;
 pub mod etcd_raise_revision;
 pub mod etcd_restore;
-pub mod etcd_restore_for;
 pub mod etcd_revoke_leases;
 pub mod etcd_send_data;
 pub mod etcd_survey;
@@ -46,7 +45,6 @@ use crate::step::ActionKind;
 pub(crate) const ACTIONS: &[ActionKind] = &[
     side_fence::KIND,
     etcd_restore::KIND,
-    etcd_restore_for::KIND,
     etcd_send_data::KIND,
     etcd_delete_data::KIND,
     etcd_prove::KIND,

@@ -27,8 +27,6 @@ fn needs(free: f64) -> DiskSpace {
         kept_in: None,
         kept_in_backups: false,
         command: None,
-        helper: None,
-        helping: 0.0,
         hint: None,
     }
 }
@@ -145,28 +143,6 @@ fn binaries_need_space_where_they_are_installed() {
         assert_eq!(detail, "etcd-1 has only 199 B free for /opt/bin, 200 B needed");
         assert!(judge([600; 3], ["1"; 3]).is_ok());
         assert!(judge([599; 3], ["1"; 3]).is_err(), "etcd's own disk has to keep its margin");
-    });
-}
-
-/// Its need as a member and its need for others are on one disk, which must have space for both.
-#[test]
-fn helper_host_needs_additional_space() {
-    with_context(|context| {
-        let disk = DiskSpace { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
-        let on = |free| has(free, Some("1"));
-        let judge = |disk: &DiskSpace, free: &[u64]| {
-            disk.evaluate_with(context, &free.iter().map(|free| on(*free)).collect::<Vec<_>>())
-        };
-        assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
-        let Err(Unmet::Failed { detail, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
-            panic!("each would fit, and both do not");
-        };
-        assert!(detail.starts_with("etcd-2 has only"), "{detail}");
-        // A helper that is not among the hosts needs space only for uploads and for what it restores.
-        let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
-        assert_eq!(apart.queries(context).len(), 3);
-        assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
-        assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::Failed { .. })));
     });
 }
 

@@ -3,6 +3,7 @@
 use super::{DATA, HOSTS, destroyed, is_back, recovered};
 use crate::support::etcd::binary_dir;
 use crate::support::lab::Lab;
+use crate::support::retired::{self, StoredCall};
 use crate::support::runs::run_id;
 
 /// The former paths of etcd's tools, which these hosts now lack.
@@ -63,24 +64,38 @@ fn is_clean(lab: &Lab) {
     }
 }
 
-/// `recover` no longer plans these builders, but saved plans and users' runbooks may name them.
+/// Saves a plan with these calls, and applies it.
+fn apply_stored_calls(lab: &Lab, name: &str, calls: &[StoredCall]) {
+    let home = lab.bastion().home();
+    let runbook = home.join(format!("{name}.yaml")).display().to_string();
+    let saved = home.join(format!("{name}.plan")).display().to_string();
+    std::fs::write(&runbook, retired::format_placeholder_runbook(calls)).unwrap();
+    lab.etcdops(&["run", &runbook, "--plan-out", &saved]).expect_success();
+
+    let mut plan: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(&saved).unwrap()).unwrap();
+    retired::insert_stored_calls(&mut plan, calls);
+    std::fs::write(&saved, plan.to_string()).unwrap();
+    lab.etcdops(&["apply", &saved, "--yes"]).expect_success();
+}
+
 #[test]
-fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
+fn a_plan_of_an_earlier_release_borrows_the_tool_of_another_machine() {
     let lab = Lab::up(&["--members", "2", "--etcd", "3.6.16"]);
     lab.etcdctl(&["put", "borrowed-key", "value"]);
     lab.etcdops(&["backup", "--yes"]).expect_success();
+    let backup = lab.newest_backup();
+
     take(&lab, &["etcd-1"]);
     let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, format!("{text}    tools: {}\n", binary_dir("3.6.16").display())).unwrap();
-    let backup = format!("backup={}", lab.newest_backup());
-    let common =
-        [&backup, "members=etcd-1,etcd-2", "initial_cluster=etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380"];
-    for builder in [&["able=etcd-2", "helper=etcd-2"][..], &["lent=true"]] {
-        let settings = common.iter().chain(builder).flat_map(|setting| ["--set", setting]);
-        lab.etcdops(&["run", "prepare-restore", "--yes"].into_iter().chain(settings).collect::<Vec<_>>())
-            .expect_success();
-        let built = format!("{DATA}*{}.new", run_id(lab.bastion()));
+
+    let from_helper = format!("{DATA}.etcdops-helper.new");
+    apply_stored_calls(&lab, "helper", &retired::restore_on_helper(&backup, &from_helper));
+    let from_lent_tool = format!("{DATA}.etcdops-lent.new");
+    apply_stored_calls(&lab, "lent", &retired::restore_with_lent_tool(&backup, &from_lent_tool));
+
+    for built in [from_helper, from_lent_tool] {
         lab.exec("etcd-1", &format!("grep -q borrowed-key {built}/member/snap/db"));
     }
 }

@@ -14,14 +14,6 @@ recover-from-backup:
   whose members compare their data at the start:
     setup: [take_backup last, stop_etcd etcd-1, configure etcd-1 ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true]
 
-prepare-restore:
-  with a lent tool: {size: 1, setup: [take_backup last], with: {backup: last, members: etcd-1, lent: true, initial_cluster: "etcd-1=http://etcd-1:2380"}}
-  with a helper:
-    size: 1
-    spares: 1
-    setup: [take_backup last]
-    with: {backup: last, members: etcd-1, able: [], helper: etcd-2, initial_cluster: "etcd-1=http://etcd-1:2380"}
-
 recover-from-survivor:
   before a restore: {setup: [destroy_host etcd-2, destroy_host etcd-3], dead: [etcd-2, etcd-3], with: {then: last}}
   with a defragmentation:

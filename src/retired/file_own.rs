@@ -1,30 +1,29 @@
 //! The action `file.own`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::file_write::{same_mode, same_owner};
 use crate::op::{self, Call, Observations};
+use crate::step::actions::file_write::{same_mode, same_owner};
 use crate::step::effects::FileEffect;
 use crate::step::{
-    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+    Action, ActionKind, Brief, Deferred, Effects, Probe, StepContext, conflict, not_yet, observation, unknown,
 };
 
 /// Sets the owner and mode of a path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FileOwn {
+struct FileOwn {
     /// Absolute path on the host.
-    pub path: Deferred<String>,
+    path: Deferred<String>,
     /// `user` or `user:group`. Applied recursively.
-    pub owner: Deferred<String>,
+    owner: Deferred<String>,
     /// The mode in octal. Not applied recursively.
     #[serde(default)]
-    pub mode: Option<String>,
+    mode: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<FileOwn>("file.own")
-    .with_outputs(&[Output::text("path", "The path of the file or directory.")]);
+pub(super) const KIND: ActionKind = ActionKind::on_hosts::<FileOwn>("file.own");
 
 impl Action for FileOwn {
     fn effects(&self) -> Effects {

@@ -1,33 +1,29 @@
 //! The action `file.carry`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::effects::FileEffect;
 use crate::step::{
-    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+    Action, ActionKind, Brief, Deferred, Effects, Probe, StepContext, conflict, not_yet, observation, unknown,
 };
 
 /// Streams a file from another host through this machine, which keeps no copy. The file is renamed into place after
 /// its digest is verified.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FileCarry {
+struct FileCarry {
     /// The source host.
-    #[schemars(extend("x-host" = true))]
-    pub from: String,
+    from: String,
     /// The source path. The copy gets the same name and mode 600, in `files` in the run's directory.
-    pub file: Deferred<String>,
+    file: Deferred<String>,
     /// The SHA-256 digest, as 64 hex digits.
-    pub sha256: Deferred<String>,
+    sha256: Deferred<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] =
-    &[Output::text("path", "The file's path on this host."), Output::text("sha256", "The SHA-256 digest.")];
+pub(super) const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry");
 
 impl FileCarry {
     fn path(&self, context: &StepContext<'_>) -> Option<String> {

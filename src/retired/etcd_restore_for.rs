@@ -1,47 +1,42 @@
 //! The action `etcd.restore_for`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::etcd_restore::{describe_bump, find_fitting_tool, restore_call, restore_probe, token};
 use crate::base::duration::Span;
 use crate::base::files::sanitize_file_name;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
+use crate::procedures::recovery::steps::etcd_restore::{
+    describe_bump, find_fitting_tool, restore_call, restore_probe, token,
+};
 use crate::step::effects::DataEffect;
 use crate::step::snapshot_restore::parse_initial_cluster;
-use crate::step::{Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, observation};
+use crate::step::{Action, ActionKind, Brief, Deferred, Effects, Probe, StepContext, observation};
 
-/// Builds an archived data directory for a host that lacks the restore tool. Transfer it with `file.carry` and unpack
-/// it with `etcd.restore`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+/// Builds an archived data directory for a host that lacks the restore tool. The next steps of the plan transfer it
+/// with `file.carry`, and unpack it with `etcd.restore`.
+#[derive(Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct EtcdRestoreFor {
+struct EtcdRestoreFor {
     /// The host that lacks the tool.
-    #[schemars(extend("x-host" = true))]
-    pub host: String,
+    host: String,
     /// The backup's file on the host that has the tool.
-    pub file: Deferred<String>,
+    file: Deferred<String>,
     /// The SHA-256 digest, as 64 hex digits.
-    pub sha256: Deferred<String>,
+    sha256: Deferred<String>,
     /// The members of the new cluster, as `name=peer-url,…`; the same for every host.
-    pub initial_cluster: String,
+    initial_cluster: String,
     /// The name of that host's member in the new cluster.
-    pub name: String,
+    name: String,
     /// Bump the revision by this amount and mark older revisions as compacted, so that watch clients resync.
     #[serde(default)]
-    pub bump: Option<u64>,
+    bump: Option<u64>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").with_outputs(OUTPUT);
-
-const OUTPUT: &[Output] = &[
-    Output::text("path", "The archive's path on this host."),
-    Output::text("sha256", "The SHA-256 digest."),
-    Output::SUMMARY,
-];
+pub(super) const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for");
 
 impl EtcdRestoreFor {
     fn archive(&self, context: &StepContext<'_>) -> String {

@@ -1,26 +1,25 @@
 //! The action `file.move`. It is a single rename(2), and is done when the destination exists and the source does not.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
 use crate::step::effects::FileEffect;
 use crate::step::{
-    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+    Action, ActionKind, Brief, Deferred, Effects, Probe, StepContext, conflict, not_yet, observation, unknown,
 };
 
 /// Renames a file or directory. It never overwrites.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FileMove {
+struct FileMove {
     /// The source path.
-    pub from: Deferred<String>,
+    from: Deferred<String>,
     /// The destination. It must not exist, and must be on the same file system.
-    pub to: Deferred<String>,
+    to: Deferred<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileMove>("file.move").with_outputs(&[Output::text("path", "The new path.")]);
+pub(super) const KIND: ActionKind = ActionKind::on_hosts::<FileMove>("file.move");
 
 impl Action for FileMove {
     fn effects(&self) -> Effects {
