@@ -9,13 +9,14 @@ use clap_complete::engine::{CompletionCandidate, PathCompleter, ValueCompleter};
 use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::duration::Span;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::Member;
 use crate::cluster::problem_code::Code;
 use crate::connect::RealTransport;
 use crate::engine::run::store::Store;
-use crate::engine::runbook::catalogue::Catalogue;
+use crate::engine::runbook::catalogue::{Catalogue, CatalogueEntry};
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::host::settings::catalog;
 use crate::observe::losses::CurrentState;
@@ -94,6 +95,11 @@ fn topics() -> Vec<(String, String)> {
         .filter(|command| !command.is_hide_set())
         .map(|command| (command.get_name().to_owned(), command.get_about().map_or_default(ToString::to_string)));
     commands.chain(super::help::TOPICS.map(|(name, about)| (name.to_owned(), about.to_owned()))).collect()
+}
+
+/// Puts `(internal)` before the help of an internal name, where a narrow menu does not cut it off.
+fn mark_internal(help: &str, is_internal: bool) -> String {
+    if is_internal { format!("(internal) {help}") } else { help.to_owned() }
 }
 
 /// The command line so far, and the files on this machine that know names.
@@ -241,36 +247,43 @@ impl CompletionSource {
         Catalogue::open_with_team(&dirs::runbooks(), team).unwrap_or_else(|_| Catalogue::embedded())
     }
 
+    /// The public runbooks come first.
     fn runbooks(&self) -> Vec<(String, String)> {
         let catalogue = self.catalogue();
-        let of = |name: &str| {
-            let title = catalogue.load(name).map(|document| replace_expressions(&document.runbook.title));
-            (name.to_owned(), title.unwrap_or_default())
-        };
-        catalogue.names().map(of).collect()
+        let mut entries: Vec<&CatalogueEntry> = catalogue.entries().collect();
+        entries.stable_sort_by_key(|entry| entry.is_internal());
+
+        let mut found = Vec::new();
+        for entry in entries {
+            let title = entry.document().map_or_default(|document| replace_expressions(&document.runbook.title));
+            found.push((entry.name.clone(), mark_internal(&title, entry.is_internal())));
+        }
+        found
     }
 
-    /// `name=` until the name is complete, then its values if they are known.
+    /// `name=` until the name is complete, then its values if they are known. The public parameters come first.
     fn parameters(&self, current: &str) -> Vec<(String, String)> {
         let mut catalogue = self.catalogue();
-        let Some(runbook) = self.runbook.as_deref().and_then(|word| {
-            let entry = catalogue.find(word).ok()?;
-            Some(entry.document().ok()?.runbook.clone())
-        }) else {
-            return Vec::new();
-        };
-        match current.split_once('=') {
-            Some((name, value)) => {
-                let done = value.rsplit_once(',').map_or("", |(done, _)| &value[..=done.len()]);
-                let head = format!("{name}={done}");
-                let values = self.values(&runbook, name);
-                values.into_iter().map(|(value, help)| (format!("{head}{value}"), help)).collect()
-            }
-            None => {
-                let parameters = runbook.parameters.iter();
-                parameters.map(|(name, parameter)| (format!("{name}="), parameter.help.clone())).collect()
-            }
+        let Some(word) = &self.runbook else { return Vec::new() };
+        let Ok(entry) = catalogue.find(word) else { return Vec::new() };
+        let Ok(document) = entry.document() else { return Vec::new() };
+        let runbook = &document.runbook;
+
+        if let Some((name, value)) = current.split_once('=') {
+            let done = value.rsplit_once(',').map_or("", |(done, _)| &value[..=done.len()]);
+            let head = format!("{name}={done}");
+            let values = self.values(runbook, name);
+            return values.into_iter().map(|(value, help)| (format!("{head}{value}"), help)).collect();
         }
+
+        let mut parameters: Vec<_> = runbook.parameters.iter().collect();
+        parameters.stable_sort_by_key(|(name, _)| entry.is_internal_parameter(name));
+
+        let mut found = Vec::new();
+        for (name, parameter) in parameters {
+            found.push((format!("{name}="), mark_internal(&parameter.help, entry.is_internal_parameter(name))));
+        }
+        found
     }
 
     fn values(&self, runbook: &Runbook, name: &str) -> Vec<(String, String)> {

@@ -7,13 +7,14 @@ use serde_json::json;
 
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::sort::StableSort;
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::hooks::HookPoint;
-use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
+use crate::engine::runbook::catalogue::{Catalogue, CatalogueEntry, CatalogueError};
 use crate::engine::runbook::check::hooks::check_hook;
 use crate::engine::runbook::command::strip_header;
-use crate::engine::runbook::lint::lint_runbook;
+use crate::engine::runbook::lint::{advise_on_internal_names, find_internal_uses, lint_runbook};
 use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
@@ -134,20 +135,15 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     let mut checked = Vec::new();
     for name in &names {
         let entry = catalogue.entry(name)?;
-        let points = find_hook_points(&hooks, entry);
-        let found = match entry.document() {
-            Ok(document) => check_hook(document, &points, &catalogue),
-            Err(found) => found.clone(),
-        };
         if let Some(misfit) = catalogue.describe_ignored_override(entry) {
             context.ui.warn(&misfit);
         }
-        checked.push((entry, found));
+        checked.push(CheckedRunbook::new(entry, &find_hook_points(&hooks, entry), &catalogue));
     }
 
     renew_schema(&dirs::runbooks());
     report(context, &checked);
-    let is_clean = checked.iter().all(|(_, found)| found.is_empty());
+    let is_clean = checked.iter().all(|runbook| runbook.errors.is_empty());
     Ok(if is_clean { Exit::Done } else { Exit::Usage })
 }
 
@@ -171,31 +167,75 @@ fn schema_text() -> String {
     format!("{:#}\n", json_schema())
 }
 
-fn list_warnings(entry: &CatalogueEntry) -> Vec<Diagnostic> {
-    entry.custom_document().map_or_default(lint_runbook)
+/// What `runbooks check` has found in one file. Built-in runbooks get no warnings.
+struct CheckedRunbook<'a> {
+    entry: &'a CatalogueEntry,
+    errors: Vec<Diagnostic>,
+    likely_mistakes: Vec<Diagnostic>,
+    internal_uses: Vec<Diagnostic>,
 }
 
-fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
+impl<'a> CheckedRunbook<'a> {
+    fn new(entry: &'a CatalogueEntry, hook_points: &[HookPoint], catalogue: &Catalogue) -> Self {
+        let errors = match entry.document() {
+            Ok(document) => check_hook(document, hook_points, catalogue),
+            Err(errors) => errors.clone(),
+        };
+
+        let custom = entry.custom_document();
+        Self {
+            entry,
+            errors,
+            likely_mistakes: custom.map_or_default(lint_runbook),
+            internal_uses: custom.map_or_default(|document| find_internal_uses(document, catalogue)),
+        }
+    }
+
+    /// All warnings in file order.
+    fn list_warnings(&self) -> Vec<&Diagnostic> {
+        let mut warnings: Vec<&Diagnostic> = self.likely_mistakes.iter().chain(&self.internal_uses).collect();
+        warnings.stable_sort_by_key(|warning| warning.span.start);
+        warnings
+    }
+
+    fn to_json(&self) -> serde_json::Value {
+        json!({
+            "name": self.entry.name,
+            "from": self.entry.origin.to_string(),
+            "mistakes": self.errors,
+            "warnings": self.list_warnings(),
+        })
+    }
+}
+
+fn report(context: &Context, checked: &[CheckedRunbook<'_>]) {
     let ui = &context.ui;
     if ui.is_json() {
-        let runbooks: Vec<_> = checked
-            .iter()
-            .map(|(entry, found)| json!({"name": entry.name, "from": entry.origin.to_string(), "mistakes": found, "warnings": list_warnings(entry)}))
-            .collect();
+        let runbooks: Vec<_> = checked.iter().map(CheckedRunbook::to_json).collect();
         ui.json(&json!({"schema": "etcdops/runbooks-check/v1", "runbooks": runbooks}));
         return;
     }
 
-    for (entry, found) in checked.iter().filter(|(_, found)| !found.is_empty()) {
-        let shown = render(found, &entry.source, ui.screen.color_stdout, ui.screen.stdout_columns);
+    for runbook in checked.iter().filter(|runbook| !runbook.errors.is_empty()) {
+        let shown = render(&runbook.errors, &runbook.entry.source, ui.screen.color_stdout, ui.screen.stdout_columns);
         ui.data(&format!("{shown}\n"));
     }
-    for warning in checked.iter().flat_map(|(entry, _)| list_warnings(entry)) {
-        ui.warn(&Diagnostic { hint: None, ..warning }.to_string());
-        warning.hint.inspect(|hint| ui.hint(hint));
+    for warning in checked.iter().flat_map(|runbook| &runbook.likely_mistakes) {
+        ui.warn(&Diagnostic { hint: None, ..warning.clone() }.to_string());
+        if let Some(hint) = &warning.hint {
+            ui.hint(hint);
+        }
     }
 
-    let error_count: usize = checked.iter().map(|(_, found)| found.len()).sum();
+    // These come last, so that their common advice follows them directly.
+    for warning in checked.iter().flat_map(|runbook| &runbook.internal_uses) {
+        ui.warn(&warning.to_string());
+    }
+    if checked.iter().any(|runbook| !runbook.internal_uses.is_empty()) {
+        ui.hint(advise_on_internal_names());
+    }
+
+    let error_count: usize = checked.iter().map(|runbook| runbook.errors.len()).sum();
     let runbooks = text::count(checked.len(), "runbook");
     ui.data(&match error_count {
         0 => format!("{runbooks} checked, no errors"),
@@ -257,10 +297,23 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     if let Some(shared) = catalogue.entries().find(|entry| entry.name == name && entry.is_from_team()) {
         ui.warn(&format!("this file overrides the team's runbook {}", shared.origin));
     }
+    let internal_count = count_internal_uses(&text, &catalogue);
+    if internal_count > 0 {
+        let uses = text::count(internal_count, "use");
+        ui.warn(&format!("the copy has {uses} of internal names, which can change in any release"));
+    }
+
     let check = etcdops("runbooks check").arg(name);
     let plan = etcdops("plan").arg(name).args(needed(&text));
     ui.hint(Hint::repair("edit the file, then run `") + check + "` and `" + plan + "`");
     Ok(Exit::Done)
+}
+
+fn count_internal_uses(text: &str, catalogue: &Catalogue) -> usize {
+    match parse_runbook(SourceFile::new("", text)) {
+        Ok(document) => find_internal_uses(&document, catalogue).len(),
+        Err(_) => 0,
+    }
 }
 
 /// The options needed to plan it: `--set host=HOST`.

@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
 use crate::base::hint::etcdops;
+use crate::base::sort::StableSort;
 use crate::engine::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::reference::ReferencePage;
@@ -22,8 +23,10 @@ pub struct RunbookRow {
     pub team: bool,
     /// It replaces a built-in one or the team's.
     pub shadows: bool,
-    /// Only other runbooks and commands use it.
+    /// A later release may change or remove it.
     pub internal: bool,
+    /// The table shows it without `-v`.
+    pub listed: bool,
     /// With placeholders for its expressions, such as `Restart etcd on HOSTS`; none for a broken one.
     pub title: Option<String>,
     pub parameters: Vec<String>,
@@ -39,6 +42,7 @@ impl RunbookRow {
             team: entry.is_from_team(),
             shadows: entry.override_note().is_some(),
             internal: entry.is_internal(),
+            listed: entry.is_listed(),
             title: runbook.map(|runbook| replace_expressions(&runbook.title)),
             parameters: runbook.map_or_default(|runbook| runbook.parameters.keys().cloned().collect()),
         }
@@ -46,11 +50,16 @@ impl RunbookRow {
 
     fn describe_source(&self) -> String {
         if self.built_in {
-            return if self.internal { "built-in (internal)" } else { "built-in" }.to_owned();
+            return mark_internal("built-in", self.internal);
         }
         let owner = if self.team { "team" } else { "user" };
         if self.shadows { format!("{owner} (override)") } else { owner.to_owned() }
     }
+}
+
+/// Appends `(internal)` to the name of something internal.
+fn mark_internal(name: &str, is_internal: bool) -> String {
+    if is_internal { format!("{name} (internal)") } else { name.to_owned() }
 }
 
 /// Replaces each variable with a placeholder, such as `HOST` for `${{ host.name }}`. A conditional shows its `else` branch.
@@ -91,14 +100,14 @@ fn reflow_paragraphs(text: &str) -> String {
 }
 
 impl Ui {
-    /// One runbook per line. The table has the internal ones only with `-v`.
+    /// One runbook per line. Those that only other runbooks and commands use need `-v`.
     pub fn print_runbook_list(&self, rows: &[RunbookRow]) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/runbooks/v1", "runbooks": rows}));
             return;
         }
         let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("SOURCE"), Column::Prose("TITLE")]);
-        for row in rows.iter().filter(|row| !row.internal || self.options.verbose > 0) {
+        for row in rows.iter().filter(|row| row.listed || self.options.verbose > 0) {
             let title = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
             table.row([Cell::new(&row.name), Cell::new(row.describe_source()), Cell::new(title)]);
         }
@@ -108,26 +117,38 @@ impl Ui {
     /// One runbook: what it is for, what it takes, then its text.
     pub fn print_runbook(&self, entry: &CatalogueEntry, runbook: &Runbook) {
         if self.is_json() {
+            let internal_parameters: Vec<&String> =
+                runbook.parameters.keys().filter(|name| entry.is_internal_parameter(name)).collect();
             self.json(&serde_json::json!({
                 "schema": "etcdops/runbook/v1",
                 "name": entry.name,
                 "from": entry.origin.to_string(),
                 "built_in": entry.origin == RunbookOrigin::Embedded,
                 "team": entry.is_from_team(),
+                "internal": entry.is_internal(),
                 "title": runbook.title,
                 "description": runbook.description,
                 "parameters": runbook.parameters,
+                "internal_parameters": internal_parameters,
                 "text": entry.source.text,
             }));
             return;
         }
+
         let width = self.screen.stderr_width();
-        self.info(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
+        let internal = if entry.is_internal() { ", internal" } else { "" };
+        self.info(&text::wrap("", &format!("{} ({}{internal})", entry.name, entry.origin), width));
         self.info(&text::wrap("  ", &reflow_paragraphs(&runbook.description), width));
-        for (name, parameter) in &runbook.parameters {
+
+        let mut parameters: Vec<(&String, &Parameter)> = runbook.parameters.iter().collect();
+        parameters.stable_sort_by_key(|(name, _)| entry.is_internal_parameter(name));
+        for (name, parameter) in parameters {
             let given = if is_part(&entry.name) { format!("  {name}: … ") } else { format!("  --set {name}=… ") };
-            self.info(&text::wrap(&given, &describe_parameter(parameter), width));
+            // The heading of an internal runbook covers its parameters.
+            let mark = if entry.is_internal_parameter(name) && !entry.is_internal() { "(internal) " } else { "" };
+            self.info(&text::wrap(&given, &format!("{mark}{}", describe_parameter(parameter)), width));
         }
+
         self.data(entry.source.text.trim_end());
     }
 
@@ -142,8 +163,8 @@ impl Ui {
         if with_index {
             texts.push(render_index(topics, pages, width));
         }
-        let (common, internal): (Vec<_>, Vec<_>) = pages.iter().partition(|page| page.example.is_some());
-        texts.extend(common.iter().map(|page| self.render_reference_page(page, width)));
+        let (internal, public): (Vec<_>, Vec<_>) = pages.iter().partition(|page| page.internal);
+        texts.extend(public.iter().map(|page| self.render_reference_page(page, width)));
         texts.extend(topics.iter().map(|topic| self.render_topic(topic, width)));
         texts.extend(internal.iter().map(|page| self.render_reference_page(page, width)));
         self.data(&texts.join("\n\n"));
@@ -154,31 +175,36 @@ impl Ui {
             vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
         for entry in &topic.entries {
             let gives = entry.gives.map_or_default(|gives| format!("{gives}. "));
-            lines.push(render_item(&entry.name, &format!("{gives}{}", entry.doc), width));
+            let name = mark_internal(&entry.name, entry.internal);
+            lines.push(render_item(&name, &format!("{gives}{}", entry.doc), width));
         }
         lines.join("\n")
     }
 
     fn render_reference_page(&self, page: &ReferencePage, width: usize) -> String {
-        let mut lines =
-            vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
+        let heading = format!("{}  {}", self.paint().bold(page.name), mark_internal(page.sort, page.internal));
+        let mut lines = vec![heading, text::wrap("  ", &page.doc, width)];
         lines.extend(page.usage().iter().map(|note| format!("  {note}")));
         if let Some(example) = page.example {
             lines.push("  Example:".to_owned());
             lines.extend(example.lines().map(|line| format!("    {line}")));
         }
+
+        // The heading of an internal page covers its parameters and outputs.
         if !page.parameters.is_empty() {
             lines.push("  Parameters:".to_owned());
         }
         for parameter in &page.parameters {
-            lines.push(render_item(&parameter.name, &format!("{}. {}", parameter.signature(), parameter.doc), width));
+            let name = mark_internal(&parameter.name, parameter.internal && !page.internal);
+            lines.push(render_item(&name, &format!("{}. {}", parameter.signature(), parameter.doc), width));
         }
         if !page.output.is_empty() {
             lines.push("  Output:".to_owned());
         }
-        lines.extend(
-            page.output.iter().map(|field| render_item(field.name, &format!("{}. {}", field.gives, field.doc), width)),
-        );
+        for field in &page.output {
+            let name = mark_internal(field.name, field.internal && !page.internal);
+            lines.push(render_item(&name, &format!("{}. {}", field.gives, field.doc), width));
+        }
         lines.join("\n")
     }
 }
@@ -190,7 +216,7 @@ fn render_item(name: &str, doc: &str, width: usize) -> String {
 }
 
 fn render_index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
-    let pages = pages.iter().map(|page| (if page.example.is_some() { page.sort } else { "internal" }, page.name));
+    let pages = pages.iter().map(|page| (if page.internal { "internal" } else { page.sort }, page.name));
     let all = topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages);
     let groups = [
         ("action", "Actions:     "),
@@ -205,7 +231,7 @@ fn render_index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> Stri
         text::wrap(heading, &names.join(", "), width)
     });
     let show = etcdops("runbooks reference").placeholder("NAME");
-    format!("Show one entry with: {show}\n\n{}", lines.join("\n"))
+    format!("Show one entry with: {show}\nInternal names can change in any release.\n\n{}", lines.join("\n"))
 }
 
 fn describe_parameter(parameter: &Parameter) -> String {

@@ -4,6 +4,7 @@ mod children;
 mod config;
 mod create_cluster;
 mod frame;
+mod internal_names;
 mod overrides;
 mod oversized;
 mod runbooks;

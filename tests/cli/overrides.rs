@@ -18,8 +18,9 @@ fn assert_reported_and_harmless(cli: &Cli) {
     let _ = cli.run(["runbooks", "check", "replace-member", "recover-full", "upgrade"]).code(0);
     let checked = cli.run(["config", "check", "--no-ssh", "-o", "json"]).stdout;
     let checked: serde_json::Value = serde_json::from_str(&checked).unwrap();
-    let mut warnings = checked["findings"].as_array().unwrap().iter().filter(|one| one["verdict"] == "warning");
-    assert!(warnings.any(|one| one["text"].as_str().unwrap().contains("backup.yaml")), "{checked:#}");
+    let warnings = checked["findings"].as_array().unwrap().iter().filter(|one| one["verdict"] == "warning");
+    let mut texts = warnings.map(|one| one["text"].as_str().unwrap());
+    assert!(texts.any(|text| text.contains("backup.yaml") && !text.ends_with("is internal")), "{checked:#}");
 }
 
 #[test]

@@ -414,7 +414,7 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
     let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).stdout_contains(&[
         "fence: true or false",
         "Output:",
-        "data_dir: text. The data directory.",
+        "data_dir (internal): text. The data directory.",
     ]);
     let part = cli.run(["runbooks", "show", "parts/await-member"]).code(0).stderr_contains(&["host: …"]);
     assert!(!part.stderr.contains("--set"), "{}", part.stderr);

@@ -8,7 +8,7 @@ use etcdops::base::yaml::{SourceFile, render};
 use etcdops::cluster::inventory::Inventory;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check_runbook;
-use etcdops::engine::runbook::lint::lint_runbook;
+use etcdops::engine::runbook::lint::{find_internal_uses, lint_runbook};
 use etcdops::engine::runbook::parse::parse_runbook;
 
 pub(super) struct Page {
@@ -175,7 +175,11 @@ fn the_runbooks_of_the_guide_are_valid() {
     {
         let found = match parse_runbook(source.clone()) {
             Err(found) => found,
-            Ok(document) => [check_runbook(&document, &Catalogue::embedded()), lint_runbook(&document)].concat(),
+            Ok(document) => {
+                let catalogue = Catalogue::embedded();
+                let errors = check_runbook(&document, &catalogue);
+                [errors, lint_runbook(&document), find_internal_uses(&document, &catalogue)].concat()
+            }
         };
         assert!(found.is_empty(), "{}", render(&found, &source, false, None));
     }

@@ -7,6 +7,7 @@ mod hints;
 mod host_scripts;
 mod layering;
 mod layout;
+mod public_names;
 pub mod reference;
 mod setup;
 pub mod sources;

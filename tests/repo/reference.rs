@@ -1,10 +1,10 @@
-//! Renders the examples of the common actions and conditions as Markdown.
+//! Renders the public actions and conditions as Markdown.
 
 use etcdops::engine::runbook::reference::{self, ReferencePage};
 
-const INTRODUCTION: &str = "This generated page has one example of each action and condition that most runbooks need. \
-    `etcdops runbooks reference NAME` prints all parameters and outputs, also of the internal ones. Start with the \
-    [guide](../guide/runbooks.md).";
+const INTRODUCTION: &str = "This generated page lists the [public](runbooks.md#public-and-internal-names) actions and \
+    conditions, with their public parameters and outputs. `etcdops runbooks reference NAME` describes each parameter \
+    and output, also the internal ones. Start with the [guide](../guide/runbooks.md).";
 
 /// The path and the text of each page.
 pub(super) fn render_pages() -> [(&'static str, String); 1] {
@@ -13,15 +13,31 @@ pub(super) fn render_pages() -> [(&'static str, String); 1] {
 
     for (sort, heading) in [("action", "Actions"), ("condition", "Conditions")] {
         blocks.push(format!("## {heading}"));
-        blocks.extend(pages.iter().filter(|page| page.sort == sort).filter_map(render_example));
+        blocks.extend(pages.iter().filter(|page| page.sort == sort && !page.internal).map(render_entry));
     }
     [("docs/reference/runbook-actions.md", blocks.join("\n\n") + "\n")]
 }
 
-fn render_example(page: &ReferencePage) -> Option<String> {
-    let example = page.example?;
-    let text = wrap(&format!("{} {}", page.doc, page.usage().join(" ")), "");
-    Some(format!("### {}\n\n{text}\n\n```yaml\n{example}\n```", page.name))
+fn render_entry(page: &ReferencePage) -> String {
+    let mut blocks = vec![format!("### {}", page.name), wrap(&format!("{} {}", page.doc, page.usage().join(" ")), "")];
+
+    let parameters = page.parameters.iter().filter(|parameter| !parameter.internal);
+    let outputs = page.output.iter().filter(|output| !output.internal);
+    blocks.extend(render_names("Parameters", parameters.map(|parameter| parameter.name.as_str())));
+    blocks.extend(render_names("Outputs", outputs.map(|output| output.name)));
+
+    if let Some(example) = page.example {
+        blocks.push(format!("```yaml\n{example}\n```"));
+    }
+    blocks.join("\n\n")
+}
+
+fn render_names<'a>(label: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
+    let names: Vec<String> = names.map(|name| format!("`{name}`")).collect();
+    if names.is_empty() {
+        return None;
+    }
+    Some(wrap(&format!("{label}: {}", names.join(", ")), ""))
 }
 
 pub fn wrap(text: &str, indent: &str) -> String {

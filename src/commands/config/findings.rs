@@ -30,7 +30,7 @@ pub(super) struct Finding {
     /// The file has a line for this host, whose place it takes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) replaces: bool,
-    /// Commands that are too long for the table.
+    /// Commands or advice that are too long for the table, and are printed below it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) repair: Option<String>,
 }

@@ -1,8 +1,10 @@
-//! Checks the team's runbooks, the overrides and the hooks.
+//! Checks the team's runbooks, the overrides and the hooks, and finds the internal names in all custom runbooks.
 
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::cluster::hooks::HookPoint;
 use crate::engine::runbook::Catalogue;
+use crate::engine::runbook::catalogue::CatalogueEntry;
+use crate::engine::runbook::lint::{advise_on_internal_names, find_internal_uses};
 use crate::session::act::catalogue::open_catalogue;
 use crate::session::settings::{Settings, TeamDirectory};
 use crate::ui::text;
@@ -24,6 +26,7 @@ pub(super) fn findings(settings: &Settings) -> Vec<Finding> {
         found.push(runbook_finding(CheckVerdict::Ok, summary));
     }
     found.extend(check_files(&catalogue));
+    found.extend(check_internal_names(&catalogue));
     found.extend(check_hooks(settings, &catalogue));
     found
 }
@@ -43,6 +46,21 @@ fn check_files(catalogue: &Catalogue) -> Vec<Finding> {
             (None, Some(error)) => found.push(warning(format!("{} is invalid ({error})", entry.origin))),
             (None, None) => {}
         }
+    }
+    found
+}
+
+/// Reports each use of an internal name. Only the last finding has the advice, so that it is printed once.
+fn check_internal_names(catalogue: &Catalogue) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for document in catalogue.entries().filter_map(CatalogueEntry::custom_document) {
+        for warning in find_internal_uses(document, catalogue) {
+            found.push(runbook_finding(CheckVerdict::Warning, warning.to_string()));
+        }
+    }
+
+    if let Some(last) = found.last_mut() {
+        last.repair = Some(advise_on_internal_names().to_string());
     }
     found
 }

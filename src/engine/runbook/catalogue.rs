@@ -12,27 +12,12 @@ use super::document::Document;
 use super::embedded::{EMBEDDED, PARTS};
 use super::lint::find_unevaluated_expressions;
 use super::parse::parse_runbook;
+use super::public::PUBLIC;
 use super::types::{Source, SourceKind};
 use crate::base::sort::CollectMap;
 use crate::base::suggest::{closest_match, describes_deletion};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
-
-/// The built-in runbooks that only other runbooks and commands use, because those compute their parameters.
-const INTERNAL: [&str; 12] = [
-    "backup-database",
-    "fence-members",
-    "join-member",
-    "join-pod",
-    "prepare-restore",
-    "recover-from-backup",
-    "recover-from-survivor",
-    "recover-from-v2-backup",
-    "recover-full",
-    "recover-put-back",
-    "recover-start",
-    "salvage",
-];
 
 /// The source of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -272,9 +257,19 @@ impl CatalogueEntry {
         Arc::make_mut(&mut self.parsed).get_mut()?.as_mut().ok()
     }
 
-    /// Whether lists for operators omit it. An override is always listed.
+    /// Whether lists for operators show it. The user's and the team's files are always listed.
+    pub fn is_listed(&self) -> bool {
+        self.origin != RunbookOrigin::Embedded || PUBLIC.runbooks.has(&self.name)
+    }
+
+    /// Whether it is built in, and a later release may change or remove it.
     pub fn is_internal(&self) -> bool {
-        self.origin == RunbookOrigin::Embedded && INTERNAL.contains(&self.name.as_str())
+        self.origin == RunbookOrigin::Embedded && !PUBLIC.has_runbook(&self.name)
+    }
+
+    /// Whether it is built in, and a later release may change or remove this parameter.
+    pub fn is_internal_parameter(&self, parameter: &str) -> bool {
+        self.origin == RunbookOrigin::Embedded && !PUBLIC.has_runbook_parameter(&self.name, parameter)
     }
 
     pub fn is_from_team(&self) -> bool {

@@ -1,12 +1,17 @@
-//! Warnings about valid runbooks that probably do not do what their author intends.
+//! Warnings about valid runbooks that probably do not do what their author intends, or that may break in a later
+//! release.
 
 use std::ops::Range;
 
 use serde_json::{Value, json};
 
+use super::catalogue::Catalogue;
+use super::check::list_internal_uses;
 use super::document::{CheckedFile, Document, child_pointer};
+use super::public::PUBLIC;
 use super::scope::ROOTS;
 use super::types::{Allow, Runbook, Step};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::base::yaml::Diagnostic;
 use crate::engine::registry::build_unbound_action;
@@ -16,7 +21,7 @@ use crate::step::effects::Message;
 /// The advice for Ansible's `hosts: all`.
 pub const ALL_HOSTS_HINT: &str = "for the hosts of all members, write `hosts: ${{ cluster.hosts }}`";
 
-/// Returns all warnings in file order.
+/// Returns the likely mistakes in file order.
 pub fn lint_runbook(document: &Document) -> Vec<Diagnostic> {
     let mut linter = Linter::new(document);
     linter.check_steps(&document.runbook.steps, "/steps");
@@ -30,6 +35,30 @@ pub fn find_unevaluated_expressions(document: &Document) -> Vec<Diagnostic> {
     let mut linter = Linter::new(document);
     linter.check_braces(&json!(document.runbook), "");
     linter.warnings
+}
+
+/// Returns each use of a name that is not in `public.yaml`, in file order. The warnings have no hint, because
+/// [`advise_on_internal_names`] applies to all of them.
+pub fn find_internal_uses(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
+    let mut uses = list_internal_uses(document, catalogue);
+
+    // An override depends on the name of the built-in runbook, and on the parameters that its callers pass.
+    let own_entry = catalogue.entries().find(|entry| entry.source.name == document.source.name);
+    if let Some(entry) = own_entry
+        && entry.is_override
+        && !PUBLIC.has_runbook(&entry.name)
+    {
+        let message = format!("the overridden runbook `{}` is internal", entry.name);
+        uses.insert(0, Diagnostic::at(&document.source, 0..0, message));
+    }
+    uses
+}
+
+/// What to print once after the warnings of [`find_internal_uses`].
+pub fn advise_on_internal_names() -> Hint {
+    Hint::text("Internal names can change in any release.")
+        .line("Replace them, or repeat this check after each upgrade.")
+        .line(Hint::when("To list the public names", etcdops("runbooks reference")))
 }
 
 struct Linter<'a> {
@@ -141,4 +170,77 @@ fn find_bare_braces(text: &str) -> Vec<Range<usize>> {
         }
     }
     ranges
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::yaml::SourceFile;
+    use crate::engine::runbook::parse::parse_runbook;
+
+    /// The internal names in a runbook with these keys after its title.
+    fn list_subjects(text: &str) -> Vec<String> {
+        let document = parse_runbook(SourceFile::new("mine.yaml", format!("title: Mine\n{text}"))).unwrap();
+        let uses = find_internal_uses(&document, &Catalogue::embedded());
+        uses.iter().map(|one| one.message.strip_suffix(" is internal").unwrap().to_owned()).collect()
+    }
+
+    fn list_subjects_in_expression(expression: &str) -> Vec<String> {
+        list_subjects(&format!("steps:\n  - id: a\n    do: {{wait: {{}}}}\n    when: >-\n      {expression}\n"))
+    }
+
+    #[test]
+    fn a_field_is_found_however_it_is_read() {
+        for expression in [
+            "cluster.members | selectattr('down')",
+            "cluster.members | rejectattr('leads') | selectattr('down') | list | length > 0",
+            "cluster.members | sort(attribute='name, down')",
+            "1 + (cluster.members | map(attribute='down') | list | length)",
+            "(cluster.members | first).down",
+            "cluster.members[0].down",
+            "cluster.members[1:][0]['down']",
+            "cluster.members | rejectattr('name', 'in', ['a)', 'b']) | selectattr('down')",
+        ] {
+            assert_eq!(list_subjects_in_expression(expression), ["field `down` of `member`"], "{expression}");
+        }
+    }
+
+    #[test]
+    fn a_field_is_judged_by_its_owner() {
+        assert_eq!(list_subjects_in_expression("cluster.hosts | selectattr('is_member')"), [""; 0]);
+        assert_eq!(list_subjects_in_expression("cluster.known is none"), ["field `known` of `cluster`"]);
+
+        // The last filter applies to the hosts, and not to the members in the argument before it.
+        let nested = "cluster.hosts | rejectattr('name', 'in', cluster.members) | selectattr('is_member')";
+        assert_eq!(list_subjects_in_expression(nested), [""; 0]);
+    }
+
+    #[test]
+    fn a_let_is_named_once_and_knows_the_item_of_its_loop() {
+        let text = "let: {lost: '${{ item.down }}', seen: '${{ cluster.known_id }}'}
+steps:
+  - id: each
+    for_each: cluster.members
+    steps:
+      - {id: a, when: lost, do: {note: {text: '${{ seen }}'}}}
+      - {id: b, when: lost, do: {note: {text: '${{ seen }}'}}}";
+        assert_eq!(list_subjects(text), ["field `down` of `member`", "field `known_id` of `cluster`"]);
+    }
+
+    #[test]
+    fn an_internal_action_is_not_named_again_for_its_parameters_and_outputs() {
+        let text = "facts: {dead: {do: {recovery.dead: {backup: nightly}}}}
+steps: [{id: a, do: {note: {text: '${{ facts.dead.says }}'}}}]";
+        assert_eq!(list_subjects(text), ["action `recovery.dead`"]);
+    }
+
+    #[test]
+    fn an_unknown_name_is_not_called_internal() {
+        let text = "let: {one: '${{ other }}', other: '${{ one }}'}
+steps:
+  - {id: a, when: cluster.hsts, do: {service.stopp: {}}}
+  - {id: b, when: one, do: {note: {txet: hello}}}
+  - {id: c, include: backup, with: {bot: true}}";
+        assert_eq!(list_subjects(text), [""; 0]);
+    }
 }

@@ -8,6 +8,7 @@ pub mod document;
 pub mod embedded;
 pub mod lint;
 pub mod parse;
+pub mod public;
 pub mod reference;
 pub mod schema;
 pub mod scope;

@@ -4,6 +4,7 @@ use schemars::Schema;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::public::{PUBLIC, Section};
 use super::scope::Type;
 use super::shape::{describe_json_type, enum_values, is_duration, is_size};
 use crate::base::sort::StableSort;
@@ -27,6 +28,8 @@ pub struct ReferencePage {
     pub output: Vec<OutputPage>,
     /// Steps in YAML. Only the entries that custom runbooks commonly need have an example.
     pub example: Option<&'static str>,
+    /// A later release may change or remove it.
+    pub internal: bool,
 }
 
 /// A parameter of an action or condition.
@@ -39,6 +42,7 @@ pub struct ParameterPage {
     /// May be an output of an earlier step.
     pub late: bool,
     pub doc: String,
+    pub internal: bool,
 }
 
 /// A field of an action's output.
@@ -47,6 +51,7 @@ pub struct OutputPage {
     pub name: &'static str,
     pub gives: &'static str,
     pub doc: String,
+    pub internal: bool,
 }
 
 impl ReferencePage {
@@ -66,12 +71,13 @@ impl ParameterPage {
     }
 }
 
-/// The pages with an example, and then the other actions and conditions by name.
+/// The public pages, and then the internal ones. Pages with an example come first, in the order of `common.yaml`.
 pub fn list_pages() -> Vec<ReferencePage> {
     let mut pages: Vec<_> =
         ACTIONS.iter().copied().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect();
     pages.stable_sort_by_key(|page| {
-        (list_examples().position(|(name, _)| name == page.name).unwrap_or(usize::MAX), page.sort, page.name)
+        let example_position = list_examples().position(|(name, _)| name == page.name).unwrap_or(usize::MAX);
+        (page.internal, example_position, page.sort, page.name)
     });
     pages
 }
@@ -93,8 +99,9 @@ pub fn document_action(kind: &ActionKind) -> ReferencePage {
         example: find_example(kind.name),
         on_hosts: kind.on_hosts,
         holds: kind.is_holdable,
-        parameters: document_parameters((kind.schema)()),
-        output: list_outputs(kind).iter().map(document_output).collect(),
+        parameters: document_call_parameters(kind.name, (kind.schema)(), &PUBLIC.actions),
+        output: document_outputs(kind),
+        internal: !PUBLIC.actions.has(kind.name),
     }
 }
 
@@ -106,20 +113,40 @@ pub fn document_condition(kind: &ConditionKind) -> ReferencePage {
         example: find_example(kind.name),
         on_hosts: false,
         holds: false,
-        parameters: document_parameters((kind.schema)()),
+        parameters: document_call_parameters(kind.name, (kind.schema)(), &PUBLIC.conditions),
         output: Vec::new(),
+        internal: !PUBLIC.conditions.has(kind.name),
     }
 }
 
-fn document_output(field: &Output) -> OutputPage {
+/// The public outputs come first.
+fn document_outputs(kind: &ActionKind) -> Vec<OutputPage> {
+    let mut pages: Vec<OutputPage> = list_outputs(kind).iter().map(|field| document_output(kind.name, field)).collect();
+    pages.stable_sort_by_key(|page| page.internal);
+    pages
+}
+
+fn document_output(action: &str, field: &Output) -> OutputPage {
     let gives = if field.value_type == OutputType::Object {
         "an object"
     } else {
         Type::from_output(field.value_type).description()
     };
-    OutputPage { name: field.name, gives, doc: field.doc.replace('\n', " ") }
+    let internal = !PUBLIC.outputs.has_key(action, field.name);
+    OutputPage { name: field.name, gives, doc: field.doc.replace('\n', " "), internal }
 }
 
+/// The parameters of the action or condition `name`. The public ones come first.
+fn document_call_parameters(name: &str, schema: Schema, public: &Section) -> Vec<ParameterPage> {
+    let mut pages = document_parameters(schema);
+    for page in &mut pages {
+        page.internal = !public.has_key(name, &page.name);
+    }
+    pages.stable_sort_by_key(|page| page.internal);
+    pages
+}
+
+/// The properties of a schema in their declared order. None is marked as internal.
 pub(super) fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
     let schema = schema.to_value();
     let required = schema.get("required").and_then(Value::as_array);
@@ -130,6 +157,7 @@ pub(super) fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
         required: required.is_some_and(|names| names.iter().any(|required| required == name)),
         late: node.get("x-late") == Some(&Value::Bool(true)),
         doc: read_description(node, &schema),
+        internal: false,
     });
     pages.collect()
 }

@@ -2,8 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
+use super::public::{PUBLIC, Section};
 use super::shape::is_size;
 use super::types::Runbook;
+use crate::base::sort::StableSort;
 use crate::engine::registry::{ACTIONS, CONDITIONS};
 
 /// The schema of a whole file.
@@ -12,17 +14,22 @@ pub fn json_schema() -> Value {
     let mut definitions = schema.get_mut("$defs").and_then(Value::as_object_mut).map_or_default(std::mem::take);
 
     for kind in ACTIONS.iter() {
-        add_definition(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        let key = format!("action.{}", kind.name);
+        add_definition(&key, kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        mark_internal_names(&mut definitions[&key], kind.name, &PUBLIC.actions);
     }
     for kind in CONDITIONS {
-        add_definition(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        let key = format!("condition.{}", kind.name);
+        add_definition(&key, kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        mark_internal_names(&mut definitions[&key], kind.name, &PUBLIC.conditions);
     }
 
-    let holds = ACTIONS.iter().filter(|kind| kind.is_holdable);
-    definitions.insert("action".to_owned(), build_single_key_schema("action", ACTIONS.iter().map(|kind| kind.name)));
-    definitions.insert("hold".to_owned(), build_single_key_schema("action", holds.map(|kind| kind.name)));
-    definitions
-        .insert("condition".to_owned(), build_single_key_schema("condition", CONDITIONS.iter().map(|kind| kind.name)));
+    let actions = ACTIONS.iter().map(|kind| kind.name);
+    let holds = ACTIONS.iter().filter(|kind| kind.is_holdable).map(|kind| kind.name);
+    let conditions = CONDITIONS.iter().map(|kind| kind.name);
+    definitions.insert("action".to_owned(), build_single_key_schema("action", actions, &PUBLIC.actions));
+    definitions.insert("hold".to_owned(), build_single_key_schema("action", holds, &PUBLIC.actions));
+    definitions.insert("condition".to_owned(), build_single_key_schema("condition", conditions, &PUBLIC.conditions));
 
     let part =
         json!({"type": "object", "propertyNames": {"pattern": "^parts/"}, "minProperties": 1, "maxProperties": 1});
@@ -71,9 +78,13 @@ fn set_ref(schema: &mut Value, pointer: &str, definition: &str) {
     *place = reference;
 }
 
-/// The schema of an object whose only key is one of `names`, with that entry's parameters as the value.
-fn build_single_key_schema(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
-    let references = names.map(|name| (name.to_owned(), json!({"$ref": format!("#/$defs/{what}.{name}")})));
+/// The schema of an object whose only key is one of `names`, with that entry's parameters as the value. The public
+/// names come first.
+fn build_single_key_schema(what: &str, names: impl Iterator<Item = &'static str>, public: &Section) -> Value {
+    let mut names: Vec<&str> = names.collect();
+    names.stable_sort_by_key(|name| !public.has(name));
+
+    let references = names.into_iter().map(|name| (name.to_owned(), json!({"$ref": format!("#/$defs/{what}.{name}")})));
     let properties: Map<String, Value> = references.collect();
     json!({
         "type": "object",
@@ -101,6 +112,38 @@ fn add_definition(prefix: &str, doc: String, mut schema: Value, definitions: &mu
         fields.insert("description".to_owned(), Value::String(doc));
     }
     definitions.insert(prefix.to_owned(), schema);
+}
+
+/// Marks an internal action or condition. In a public one, marks the internal parameters and moves them to the end.
+fn mark_internal_names(definition: &mut Value, name: &str, public: &Section) {
+    if !public.has(name) {
+        mark_as_internal(definition);
+        return;
+    }
+    let Some(properties) = definition.get_mut("properties").and_then(Value::as_object_mut) else {
+        return;
+    };
+
+    let mut internal = Map::new();
+    for (parameter, mut property) in std::mem::take(properties) {
+        if public.has_key(name, &parameter) {
+            properties.insert(parameter, property);
+        } else {
+            mark_as_internal(&mut property);
+            internal.insert(parameter, property);
+        }
+    }
+    properties.extend(internal);
+}
+
+/// Editors show the description. The keyword is for scripts.
+fn mark_as_internal(schema: &mut Value) {
+    let Some(fields) = schema.as_object_mut() else { return };
+
+    let doc = fields.get("description").and_then(Value::as_str).unwrap_or_default();
+    let description = format!("Internal: it can change in any release. {doc}");
+    fields.insert("description".to_owned(), json!(description.trim_end()));
+    fields.insert("x-internal".to_owned(), json!(true));
 }
 
 /// Rewrites each `$ref` to point to the moved definition.

@@ -79,6 +79,16 @@ impl Type {
         }
     }
 
+    /// The name under which the reference and `public.yaml` list its fields, such as `cluster` or `host`.
+    pub fn reference_name(self) -> Option<&'static str> {
+        match self {
+            Self::Host => Some("host"),
+            Self::Member => Some("member"),
+            Self::Backup => Some("backup"),
+            _ => ROOTS.iter().find(|root| root.ty == self).map(|root| root.name),
+        }
+    }
+
     /// The name in messages, such as `a list of hosts`.
     pub fn description(self) -> &'static str {
         match self {

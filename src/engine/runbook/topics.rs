@@ -3,10 +3,12 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::public::PUBLIC;
 use super::reference::{document_parameters, read_description};
-use super::scope::{BACKUP, Field, HOST, MEMBER, ROOTS};
+use super::scope::{ROOTS, Type};
 use super::types::{Fact, Parameter, Runbook, Step};
 use crate::base::expr::{FILTERS, FUNCTIONS, TESTS};
+use crate::base::sort::StableSort;
 
 /// A part of the reference that is neither an action nor a condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,6 +27,8 @@ pub struct TopicEntry {
     /// The type of a field.
     pub gives: Option<&'static str>,
     pub doc: String,
+    /// A later release may change or remove this field.
+    pub internal: bool,
 }
 
 const LANGUAGE: &str = "Expressions use Jinja syntax (MiniJinja) and are written `${{ EXPRESSION }}`. The braces are optional in \
@@ -49,6 +53,12 @@ const LOCALS: &[(&str, &str)] = &[
     ("facts.NAME.FIELD", "The output of a fact, for the current host or for the only host that was queried."),
     ("facts.NAME.all", "The outputs of a fact from all hosts. Each has the additional field `host`."),
     ("steps.ID.FIELD", "The output of an earlier step. Allowed only in parameters marked `accepts step output`."),
+];
+
+const TYPES: &[(Type, &str)] = &[
+    (Type::Host, "A host of the inventory. Used as text, it is the host's name."),
+    (Type::Member, "A member of the cluster. Used as text, it is the member's ID."),
+    (Type::Backup, "A backup in the backup store. Used as text, it is the backup's name."),
 ];
 
 /// All topics, in reading order.
@@ -76,27 +86,12 @@ pub fn list_topics() -> Vec<Topic> {
         ),
     ];
 
-    topics.extend(
-        ROOTS
-            .iter()
-            .map(|root| topic(root.name, "variable", root.doc, document_fields(root.ty.fields().unwrap_or_default()))),
-    );
-
-    topics.extend([
-        topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", document_fields(HOST)),
-        topic(
-            "member",
-            "type",
-            "A member of the cluster. Used as text, it is the member's ID.",
-            document_fields(MEMBER),
-        ),
-        topic(
-            "backup",
-            "type",
-            "A backup in the backup store. Used as text, it is the backup's name.",
-            document_fields(BACKUP),
-        ),
-    ]);
+    for root in ROOTS {
+        topics.push(topic(root.name, "variable", root.doc, document_fields(root.ty)));
+    }
+    for (ty, doc) in TYPES {
+        topics.push(topic(ty.reference_name().unwrap_or_default(), "type", doc, document_fields(*ty)));
+    }
     topics
 }
 
@@ -118,16 +113,25 @@ pub fn find_entries(topics: &[Topic], name: &str) -> Vec<Topic> {
 }
 
 fn make_entry(name: &str, doc: &str) -> TopicEntry {
-    TopicEntry { name: name.to_owned(), gives: None, doc: doc.to_owned() }
+    TopicEntry { name: name.to_owned(), gives: None, doc: doc.to_owned(), internal: false }
 }
 
 fn make_entries(table: &[(&str, &str)]) -> Vec<TopicEntry> {
     table.iter().map(|(name, doc)| make_entry(name, doc)).collect()
 }
 
-fn document_fields(table: &[Field]) -> Vec<TopicEntry> {
-    table
-        .iter()
-        .map(|field| TopicEntry { gives: Some(field.ty.description()), ..make_entry(field.name, field.doc) })
-        .collect()
+/// The public fields come first.
+fn document_fields(ty: Type) -> Vec<TopicEntry> {
+    let owner = ty.reference_name().unwrap_or_default();
+
+    let mut entries = Vec::new();
+    for field in ty.fields().unwrap_or_default() {
+        entries.push(TopicEntry {
+            gives: Some(field.ty.description()),
+            internal: !PUBLIC.fields.has_key(owner, field.name),
+            ..make_entry(field.name, field.doc)
+        });
+    }
+    entries.stable_sort_by_key(|entry| entry.internal);
+    entries
 }

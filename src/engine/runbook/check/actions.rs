@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::Checker;
+use super::internal::WrittenCall;
 use super::resolve::VisibleNames;
 use super::templates::Timing;
 use crate::base::hint::etcdops;
@@ -52,8 +53,11 @@ impl<'a> Checker<'a> {
             self.check_local_command(with, &below);
         }
 
+        let schema = (kind.schema)().to_value();
+        scope.record_action(&WrittenCall { name, with, schema: &schema, pointer: &below });
+
         let before = self.diagnostics.len();
-        self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
+        self.check_arguments(with, &schema, &below, scope, timing);
         if self.diagnostics.len() == before
             && is_literal(&add_supplied_parameters(name, with))
             && let Err(reason) = with_sizes(name, with).and_then(|named| build_action(&named))
@@ -96,8 +100,11 @@ impl<'a> Checker<'a> {
             self.report_key_error(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
         }
 
+        let schema = (kind.schema)().to_value();
+        scope.record_condition(&WrittenCall { name, with, schema: &schema, pointer: &below });
+
         let before = self.diagnostics.len();
-        self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
+        self.check_arguments(with, &schema, &below, scope, timing);
         if self.diagnostics.len() == before
             && is_literal(&add_supplied_parameters(name, with))
             && let Err(reason) = with_sizes(name, with).and_then(|named| build_condition(&named))

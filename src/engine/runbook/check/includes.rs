@@ -42,6 +42,10 @@ impl<'a> Checker<'a> {
             }
         };
 
+        if let Ok(entry) = self.catalogue.entry(name) {
+            scope.record_include(entry, with, at, with_at);
+        }
+
         let before = self.included.total;
         match self.count_included_steps(name) {
             Ok(steps) => self.included.total = before.saturating_add(steps),

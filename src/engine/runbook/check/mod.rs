@@ -4,11 +4,13 @@ mod actions;
 mod briefing;
 pub mod hooks;
 mod includes;
+mod internal;
 mod parameters;
 mod resolve;
 mod steps;
 mod templates;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
@@ -28,15 +30,31 @@ use crate::step::Risk;
 
 /// Returns all errors in file order.
 pub fn check_runbook(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
-    run_checker(document, catalogue).0
+    run_checker(document, catalogue, None).0
 }
 
 /// The first error of each `include` step that has one, by the ID of the step.
 pub(super) fn check_includes(document: &Document, catalogue: &Catalogue) -> BTreeMap<String, String> {
-    run_checker(document, catalogue).1
+    run_checker(document, catalogue, None).1
 }
 
-fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, BTreeMap<String, String>) {
+/// The uses of internal names in the header and the steps, in file order.
+pub(super) fn list_internal_uses(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
+    let uses = RefCell::new(Vec::new());
+    run_checker(document, catalogue, Some(&uses));
+
+    // The checker visits some expressions more than once.
+    let mut uses = uses.into_inner();
+    uses.stable_sort_by_key(|one| (one.span.start, one.message.clone()));
+    uses.dedup();
+    uses
+}
+
+fn run_checker(
+    document: &Document,
+    catalogue: &Catalogue,
+    internal_uses: Option<&RefCell<Vec<Diagnostic>>>,
+) -> (Vec<Diagnostic>, BTreeMap<String, String>) {
     let runbook = &document.runbook;
     // Reversed, so that the first step wins if an ID is duplicated.
     let steps = runbook.all_steps().into_iter().rev();
@@ -50,6 +68,7 @@ fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, 
         all_steps: &all_steps,
         included: IncludeStats::default(),
         diagnostics: Vec::new(),
+        internal_uses,
     };
     checker.check_header();
     checker.check_steps();
@@ -66,6 +85,7 @@ struct Checker<'a> {
     all_steps: &'a BTreeMap<&'a str, StepOutput>,
     included: IncludeStats,
     diagnostics: Vec<Diagnostic>,
+    internal_uses: Option<&'a RefCell<Vec<Diagnostic>>>,
 }
 
 impl<'a> Checker<'a> {
@@ -80,6 +100,7 @@ impl<'a> Checker<'a> {
             allows_facts: true,
             allows_let: true,
             all_steps: self.all_steps,
+            internal_uses: self.internal_uses,
         }
     }
 

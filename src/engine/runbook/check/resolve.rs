@@ -1,13 +1,15 @@
 //! Resolves the references in expressions, and infers their types.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crate::base::expr::{Expr, Template};
 use crate::base::suggest::closest_match;
+use crate::base::yaml::Diagnostic;
+use crate::engine::registry::list_outputs;
 use crate::engine::runbook::document::CheckedFile;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
-use crate::engine::registry::list_outputs;
 use crate::step::kind::ActionKind;
 
 /// The output of an earlier step.
@@ -35,6 +37,8 @@ pub(super) struct VisibleNames<'a> {
     pub(super) allows_let: bool,
     /// All steps of the file, to tell an out-of-scope step from an unknown one.
     pub(super) all_steps: &'a BTreeMap<&'a str, StepOutput>,
+    /// Collects the uses of internal names. `None` if the caller wants only errors.
+    pub(super) internal_uses: Option<&'a RefCell<Vec<Diagnostic>>>,
 }
 
 /// The type of a reference.
@@ -297,7 +301,7 @@ pub(super) fn is_path(text: &str) -> bool {
         })
 }
 
-fn infer_filter_type(ty: Type, filter: &str) -> Type {
+pub(super) fn infer_filter_type(ty: Type, filter: &str) -> Type {
     let name = filter.split('(').next().unwrap_or_default().trim();
     match (name, ty) {
         ("length" | "count", _) => Type::Number,
@@ -313,7 +317,7 @@ fn infer_filter_type(ty: Type, filter: &str) -> Type {
 }
 
 /// The attribute names that are passed to a filter as string literals.
-fn parse_attributes(filter: &str) -> Vec<&str> {
+pub(super) fn parse_attributes(filter: &str) -> Vec<&str> {
     let (name, arguments) = filter.split_once('(').unwrap_or_default();
     let from = match name.trim() {
         "selectattr" | "rejectattr" => Some(0),

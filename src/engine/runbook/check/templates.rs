@@ -94,6 +94,8 @@ impl VisibleNames<'_> {
         start: usize,
         timing: Timing,
     ) -> Vec<Diagnostic> {
+        self.record_expression(pointer, text, expr, start);
+
         let mut diagnostics = Vec::new();
         let written = expr.as_str().trim();
         for path in expr.references() {
@@ -166,14 +168,23 @@ impl VisibleNames<'_> {
     }
 }
 
-/// The position of a dotted path in an expression.
-fn find_path_range(text: &str, path: &str) -> Range<usize> {
+/// The offset of each occurrence of a dotted path in an expression, except as part of a longer path.
+pub(super) fn find_path_starts(text: &str, path: &str) -> Vec<usize> {
     let is_word =
         |letter: Option<char>| letter.is_some_and(|letter| letter.is_alphanumeric() || letter == '_' || letter == '.');
-    let at = text.match_indices(path).find(|(start, _)| {
-        !is_word(text[..*start].chars().next_back()) && !is_word(text[start + path.len()..].chars().next())
-    });
-    if let Some((start, _)) = at {
+
+    let mut starts = Vec::new();
+    for (start, _) in text.match_indices(path) {
+        if !is_word(text[..start].chars().next_back()) && !is_word(text[start + path.len()..].chars().next()) {
+            starts.push(start);
+        }
+    }
+    starts
+}
+
+/// The position of a dotted path in an expression, or else that of the whole expression.
+fn find_path_range(text: &str, path: &str) -> Range<usize> {
+    if let Some(&start) = find_path_starts(text, path).first() {
         return start..start + path.len();
     }
     let trimmed = text.trim_start();

@@ -171,16 +171,18 @@ formats:
   - name: config-check/v1
     text: Printed by `config check`.
   - name: runbooks/v1
-    text: Printed by `runbooks list`.
+    text: Printed by `runbooks list`. Without `-v`, its table has only the runbooks that are `listed`.
   - name: runbook/v1
     text: Printed by `runbooks show`.
-    types: {parameters: "object, by name"}
+    types: {parameters: "object, by name", internal_parameters: strings}
   - name: runbooks-check/v1
-    text: Printed by `runbooks check`.
+    text: Printed by `runbooks check`. `warnings` includes each use of an internal name.
     types: {runbooks.mistakes: list, runbooks.warnings: list}
   - name: reference/v1
-    text: Printed by `runbooks reference`.
-    types: {pages: objects with `name` and `doc`, topics: objects with `name` and `doc`}
+    text: >-
+      Printed by `runbooks reference`. The parameters and outputs of a page, and the entries of a topic,
+      also have `internal`.
+    types: {pages: "objects with `name`, `doc` and `internal`", topics: objects with `name` and `doc`}
   - name: playground-up/v1
     text: Printed by `playground up`. `outcome` is `new`, `started-again` or `already`.
     types: {powered_on: strings}
