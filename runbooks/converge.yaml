@@ -81,8 +81,7 @@ steps:
             include: join-member
             with:
               host: ${{ item }}
-              dialled: true
-              several: true
+              among: ${{ facts.resizing.joining }}
               old_data_to: ${{ old_data_to }}
               command: etcdops converge --members ${{ members }}
 

@@ -6,19 +6,6 @@ description: |
   history is compacted first and the NOSPACE alarm is disarmed at the end. Each member needs disk
   space for a second copy of its database. etcd cannot defragment a running learner, so a learner is
   stopped and defragmented offline.
-command:
-  name: defrag
-  about: Defragment members one at a time to reclaim disk space
-  position: 8
-  arguments:
-    - {parameter: members, value: MEMBER, help: "Names, hosts or IDs of members (default: all healthy members)"}
-    - {parameter: min_gain, flag: min-gain, value: PERCENT, most: 100, help: "Skip members with less reclaimable space than this"}
-    - {parameter: compact, flag: compact, help: "Compact key history first (automatic if the database is full)"}
-  examples:
-    - "etcdops defrag                           # all members, leader last"
-    - "etcdops defrag etcd-2 --min-gain 30"
-    - "etcdops defrag --compact --plan"
-    - "etcdops defrag --install-timer 1d"
 parameters:
   members:
     type: member
@@ -26,10 +13,7 @@ parameters:
     default: "cluster.members | rejectattr('down') | list"
     help: "The members to defragment (default: all healthy members)."
   min_gain: {type: number, default: 10, help: Skip members with less than this percentage of reclaimable space.}
-  compact:
-    type: bool
-    default: "'NOSPACE' in cluster.alarms"
-    help: Compact the key history first. Watches on older revisions must start over.
+  compact: {type: bool, default: "'NOSPACE' in cluster.alarms", help: Compact the key history first. Watches on older revisions must start over.}
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum and save the key history.}
 facts:
   # Refuse a learner that its unit cannot stop.
@@ -112,3 +96,16 @@ steps:
     # Above the quota, etcd would raise the alarm again at the next write.
     guard: [{below_quota: {defragmented: true}}]
     do: {etcd.alarm_disarm: {alarm: nospace}}
+command:
+  name: defrag
+  about: Defragment members one at a time to reclaim disk space
+  position: 8
+  arguments:
+    - {parameter: members, value: MEMBER, help: "Names, hosts or IDs of members (default: all healthy members)"}
+    - {parameter: min_gain, flag: min-gain, value: PERCENT, most: 100, help: "Skip members with less reclaimable space than this"}
+    - {parameter: compact, flag: compact, help: "Compact key history first (automatic if the database is full)"}
+  examples:
+    - "etcdops defrag                           # all members, leader last"
+    - "etcdops defrag etcd-2 --min-gain 30"
+    - "etcdops defrag --compact --plan"
+    - "etcdops defrag --install-timer 1d"

@@ -65,7 +65,7 @@ steps:
             for_each: facts.tls.bundles | list
             hosts: ${{ item }}
             steps:
-              # Write the CA before the key, so that a later run knows whose key it finds.
+              # Write the CA, unless the host has it.
               - id: write
                 do: {file.write: {path: "${{ facts.tls.bundles[item] }}", content: "${{ ca }}", keep_existing: true}}
 

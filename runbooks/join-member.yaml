@@ -6,19 +6,15 @@ description: |
   compaction and request limits, and its TLS settings with new certificates if it has none.
 parameters:
   host: {type: host, help: The host for the new member.}
-  recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
-  dialled:
-    type: bool
-    default: false
-    help: "Expect other connections to the peer port, from members or from the checks of other joins."
-  several: {type: bool, default: false, help: "Other new members are not running yet, so a refused connection counts as reachable."}
-  size: {type: number, default: cluster.db_size, help: "The database size in bytes, for when no member responds."}
+  among: {type: host, many: true, default: "${{ [] }}", help: "All hosts that join in this plan, if there may be several."}
+  recovery: {type: object, default: none, help: "What is known of the cluster, if earlier steps of this plan restore its quorum."}
   compacted: {type: bool, default: false, help: Earlier steps bring the database below its quota.}
-  like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
-  voters: {type: text, many: true, default: "${{ [like.name] if like else [] }}", help: "The hosts of the voters, for when no member responds."}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
-  announced: {type: bool, default: false, help: "The plan already says what happens to the host's old data."}
   command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
+let:
+  # While no member responds, the recovery names a host whose settings to copy, and the size of the database.
+  like: ${{ recovery.like if recovery else none }}
+  size: ${{ recovery.size if recovery else cluster.db_size }}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   # See: etcdops runbooks reference member.joining
@@ -28,66 +24,18 @@ facts:
       member.joining:
         names_in_use: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names }}
         size: ${{ size }}
+        among: ${{ among }}
+        recovery: ${{ recovery }}
         old_data_to: ${{ old_data_to }}
-        recovering: ${{ recovering }}
-        dialled: ${{ dialled }}
   settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}
   tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
 # Shows the settings that the new member takes from the cluster.
 briefing: facts.settings
-let:
-  peer_hosts: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list }}
-  peer_urls: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list }}
-  # The peer port can be tested only after the first steps.
-  unprepared: ${{ facts.tls.needed or facts.joining.runs_unused_etcd }}
 requires:
-  - cluster: {quorum: "${{ not recovering }}"}
-  - members:
-      no_name: ${{ facts.joining.name }}
-      no_peer_url: ${{ none if host.is_member else host.peer_url }}
-      no_learner: ${{ not host.is_member and facts.joining.max_learners == 1 }}
-  - service: {on: "${{ host }}", exists: true, running: "${{ none if facts.joining.runs_unused_etcd else false }}"}
-  - service: {on: "${{ host }}", may_begin: true}
-  - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
-  - version:
-      of: ${{ host }}
-      may_join: true
-      voters: ${{ voters if recovering else cluster.voters | map(attribute='host') | select | list }}
-      recovering: ${{ recovering }}
-  - configurable: {of: ["${{ host }}"], at: "${{ host.peer_url }}", beside: "${{ cluster.named_peers }}"}
-  - quota: {of: ["${{ host }}"], above: "${{ 0 if compacted else size }}", planned: "${{ facts.settings.quota }}"}
-  - clock: {of: ["${{ host }}"], within: 60s}
-  # Space for the database, for as much again in replayed WAL entries, and for two preallocated WAL files.
-  - disk:
-      of: ["${{ host }}"]
-      found: ${{ facts.etcd.all }}
-      free: ${{ size * 2 }}
-      log: 128MiB
-      senders: ${{ voters if recovering else peer_hosts }}
-      leaving: ${{ facts.joining.leaving }}
-      kept_on: ${{ facts.joining.kept_on }}
-      kept_in: ${{ facts.joining.kept_in }}
-      kept_in_backups: ${{ old_data_to == 'backups' }}
-      command: ${{ command }}
-  - old_data:
-      of: ${{ facts.joining.leaving if facts.joining.sends_data else [] }}
-      found: ${{ facts.etcd.all }}
-      on: ${{ facts.joining.kept_on or '' }}
-      folder: ${{ facts.joining.kept_in }}
-  - peers:
-      between: ${{ peer_hosts }}
-      urls: ${{ peer_urls }}
-      strangers: ${{ cluster.members | selectattr('up') | rejectattr('host') | map(attribute='peer_urls') | list }}
-      and: ${{ host }}
-      at: ${{ host.peer_url }}
-      tls: ${{ host.peer_url is startingwith('https:') }}
-      silent: ${{ recovering or several }}
-      dialled: ${{ facts.joining.is_dialled }}
-      unprepared: ${{ unprepared }}
+  - parts/check-joining-host: {host: "${{ host }}", joining: "${{ facts.joining }}", compacted: "${{ compacted }}", command: "${{ command }}"}
 steps:
   # Say what happens to the host's old data.
   - id: old_data
-    when: not announced
     do: {plan.warn: {text: "${{ facts.joining.old_data_warnings }}"}}
 
   # Move leadership away from diverged members, because the new member receives the leader's data.
@@ -118,28 +66,29 @@ steps:
         do: {service.stop: {fence: true}}
         within: 2m
 
+      # The peer port could not be tested before these steps.
       - id: reachable
         phase: *add
         title: Verify that ${{ host.name }} and the members reach each other's peer ports
-        when: unprepared
+        when: facts.tls.needed or facts.joining.runs_unused_etcd
         if_stuck: "if the peer ports work in spite of this, abandon the run and repeat the command with --accept peers"
         do: {wait: {}}
         expect:
           - peers:
-              between: ${{ peer_hosts }}
-              urls: ${{ peer_urls }}
+              between: ${{ facts.joining.peer_hosts }}
+              urls: ${{ facts.joining.peer_urls }}
               and: ${{ host }}
               at: ${{ host.peer_url }}
               tls: ${{ host.peer_url is startingwith('https:') }}
-              silent: ${{ recovering or several }}
+              silent: ${{ facts.joining.peers_may_be_down }}
               dialled: ${{ facts.joining.is_dialled }}
         within: 1m
 
       # Move the old data to another host.
       - id: sent
         when: facts.joining.sends_data
-        include: parts/move-data-to-host
-        with: {host: "${{ host }}", to: "${{ facts.joining.kept_on }}", directory: "${{ facts.joining.kept_in }}"}
+        include: parts/vacate-to-host
+        with: {hosts: ["${{ host }}"], kept_on: "${{ facts.joining.kept_on }}", kept_in: "${{ facts.joining.kept_in }}"}
 
       - id: aside
         phase: *add

@@ -1,11 +1,7 @@
 title: Restore ${{ cluster.name }} from backup ${{ backup.name }}
 description: |
-  Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
-  The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
-  The old data directories are kept. If a disk cannot hold both, the old data can be moved to the backup store or another host first.
-  Over a slow link, a cluster that is down is restored on one host, and the other members join it.
-  If a member has no fitting etcdutl or etcdctl, etcdops builds the data directories itself.
-  The v2 keys of the backup are written back before clients are started.
+  Restores all members from one verified backup, with its users, passwords and v2 keys. Later writes are lost. The new data directories are
+  built before etcd is stopped, and the old ones are kept. A new cluster token keeps old members from joining.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
@@ -13,34 +9,12 @@ parameters:
     many: true
     default: (inventory.alive | selectattr('name', 'in', backup.member_hosts) | list) or inventory.alive_members or inventory.alive
     help: "The hosts of the restored cluster (default: the last known members, or those in the backup if it has more, except dead hosts)."
-  bump:
-    type: number
-    default: 0
-    help: Bump the revision by this amount, so that watchers such as Kubernetes resynchronize.
-  old_data_to_backups: {type: bool, default: false, help: Move the old data to the backup store before the restore.}
-  old_data_on:
-    type: host
-    default: none
-    help: Move the old data to this host before the restore, if the disks cannot hold both old and new data.
-  old_data_path: {type: text, default: none, help: The absolute path of an existing directory on that host.}
-  raise:
-    type: bool
-    default: none
-    help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: if writes may be lost)."
   without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
+  options: {type: object, default: {}, help: "What the operator has chosen for the revision, the leases and the old data."}
+  upload: {type: choice, values: [auto, once, each], default: auto, fallback: each, help: "Upload to each member, or once and let the others join."}
+  copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made.}
   defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
-  copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
-  leases:
-    type: text
-    default: "'locks'"
-    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
-  upload:
-    type: choice
-    values: [auto, once, each]
-    default: auto
-    fallback: each
-    help: "Upload the backup to each member, or once and let the others join (default: once if the cluster is down and that is faster)."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
   # Refuses a host whose etcd runs outside its unit, where it could not be fenced.
@@ -51,42 +25,24 @@ facts:
       recovery.from_backup:
         backup: ${{ backup }}
         members: ${{ members }}
-        bump: ${{ bump }}
-        raise: ${{ raise }}
-        old_data_on: ${{ old_data_on }}
-        old_data_path: ${{ old_data_path }}
-        old_data_to_backups: ${{ old_data_to_backups }}
-        copy_of: ${{ copy_of }}
         without: ${{ without }}
-        followed: ${{ followed }}
-        leases: ${{ leases }}
+        options: ${{ options }}
         upload: ${{ upload }}
+        copy_of: ${{ copy_of }}
+        followed: ${{ followed }}
 briefing: facts.restore
 let:
   stopped: ${{ facts.restore.stopped | sort | join(', ') }}
   restored: ${{ facts.restore.restored }}
   joiners: ${{ facts.restore.joiners }}
-  # For the titles of the phases.
-  where: ${{ ' on ' ~ restored[0] if joiners else '' }}
 requires:
-  - backup: {is: "${{ backup }}", verified: true, restorable: true}
-  - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
-  - authentication: {lost: "${{ facts.restore.lost_authentication }}"}
-  - v2_data: {backup: "${{ backup }}", through: "${{ facts.restore.v2_host }}"}
-  - parts/check-restore-hosts:
-      backup: ${{ backup }}
-      members: ${{ members }}
-      restore: ${{ facts.restore }}
-      old_data_on: ${{ old_data_on }}
-      old_data_path: ${{ old_data_path }}
-      old_data_to_backups: ${{ old_data_to_backups }}
-      defragment: ${{ defragment }}
+  - parts/check-restore: {backup: "${{ backup }}", restore: "${{ facts.restore }}", without: "${{ without }}", defragment: "${{ defragment }}"}
 steps:
   - id: prepared
     phase: &build
-      title: Build new data directories from the backup${{ where }}
-      running: Building new data directories from the backup${{ where }}
-      done: Built new data directories from the backup${{ where }}
+      title: Build new data directories from the backup${{ facts.restore.on_first }}
+      running: Building new data directories from the backup${{ facts.restore.on_first }}
+      done: Built new data directories from the backup${{ facts.restore.on_first }}
     when: facts.restore.builds_first
     include: prepare-restore
     with: &prepare
@@ -127,12 +83,15 @@ steps:
 
           - id: moved_off
             phase:
-              title: Move the old data to ${{ old_data_on }}
-              running: Moving the old data to ${{ old_data_on }}
-              done: Moved the old data to ${{ old_data_on }}
+              title: Move the old data to ${{ facts.restore.kept_on }}
+              running: Moving the old data to ${{ facts.restore.kept_on }}
+              done: Moved the old data to ${{ facts.restore.kept_on }}
             when: facts.restore.sent_away | length > 0
             include: parts/vacate-to-host
-            with: {hosts: "${{ facts.restore.sent_away }}", keeper: "${{ old_data_on }}", path: "${{ old_data_path }}"}
+            with: {hosts: "${{ facts.restore.sent_away }}", kept_on: "${{ facts.restore.kept_on }}", kept_in: "${{ facts.restore.kept_in }}"}
+            if_stuck: >-
+              nothing is deleted before ${{ facts.restore.kept_on }} has a complete copy; once ${{ facts.restore.kept_on }} is reachable and
+              has disk space: etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
           - id: saved
             phase:
               title: Move the old data to the backup store
@@ -160,9 +119,9 @@ steps:
 
           - id: new
             phase:
-              title: Start etcd${{ where }} with the restored data
-              running: Starting etcd${{ where }} with the restored data
-              done: Started etcd${{ where }} with the restored data
+              title: Start etcd${{ facts.restore.on_first }} with the restored data
+              running: Starting etcd${{ facts.restore.on_first }} with the restored data
+              done: Started etcd${{ facts.restore.on_first }} with the restored data
             include: parts/use-restored-data
             with: {hosts: "${{ restored }}", initial_cluster: "${{ facts.restore.initial_cluster }}"}
           # Revoke stale locks and leader keys before any client can read them.
@@ -222,13 +181,9 @@ steps:
             include: join-member
             with:
               host: ${{ item }}
-              like: ${{ restored[0] }}
-              recovering: true
-              dialled: true
-              size: ${{ backup.size }}
+              recovery: {like: "${{ restored[0] }}", size: "${{ backup.size }}", explains_old_data: true}
               compacted: ${{ defragment }}
               old_data_to: ${{ facts.restore.old_data_to }}
-              announced: true
 
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}

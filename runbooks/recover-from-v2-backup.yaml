@@ -9,15 +9,11 @@ parameters:
     type: host
     default: ((inventory.alive | selectattr('peer_url', 'in', backup.peer_urls) | list) or inventory.alive_members or inventory.alive) | first
     help: "The host that starts the new cluster (default: the first host of a member in the backup)."
-  raise: {type: bool, default: true, help: Raise the revision if the backup has v3 data and may lack writes.}
-  leases:
-    type: text
-    default: "'locks'"
-    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
+  options: {type: object, default: {}, help: "What the operator has chosen for the revision, the leases and the old data."}
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   plane: {do: {control_plane.inspect: {}}}
-  restore: {do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", raise: "${{ raise }}", leases: "${{ leases }}"}}}
+  restore: {do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", options: "${{ options }}"}}}
 briefing: facts.restore
 let:
   chosen: ${{ host.name }}
@@ -144,7 +140,7 @@ steps:
           # Add a new member on the host.
           - id: join
             include: join-member
-            with: {host: "${{ joiner }}", like: "${{ chosen }}", recovering: true, dialled: true, size: "${{ backup.size }}"}
+            with: {host: "${{ joiner }}", recovery: {like: "${{ chosen }}", size: "${{ backup.size }}"}}
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members

@@ -14,18 +14,12 @@ parameters:
     type: text
     default: none
     help: "The ID of the cluster that the old data belongs to (default: the newest cluster, if that is certain)."
-  raise: {type: bool, default: true, help: Raise the revision if the old data lacks writes.}
-  leases:
-    type: text
-    default: "'locks'"
-    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
-  thaw: {type: host, many: true, default: "${{ [] }}", help: The hosts that an earlier recovery has left frozen.}
-  control_planes: {type: host, many: true, default: "${{ [] }}", help: The hosts whose control plane an earlier recovery has left stopped.}
-  start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
+  options: {type: object, default: {}, help: "What the operator has chosen for the revision, the leases and the old data."}
+  paused: {type: object, default: none, help: The clients and agents that an earlier recovery has left paused.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
   plane: {do: {control_plane.inspect: {}}}
-  old: {do: {recovery.put_back: {on: "${{ hosts }}", of_cluster: "${{ of_cluster }}", raise: "${{ raise }}", leases: "${{ leases }}"}}}
+  old: {do: {recovery.put_back: {on: "${{ hosts }}", of_cluster: "${{ of_cluster }}", options: "${{ options }}"}}}
 briefing: facts.old
 let:
   back: ${{ facts.old.stopped }}
@@ -93,17 +87,7 @@ steps:
       - id: raised
         when: facts.old.raise_to > 0
         include: parts/rebuild-raised
-        with:
-          host: ${{ facts.old.swapped | first }}
-          joiners: ${{ facts.old.joiners }}
-          member: ${{ facts.old.member_id }}
-          cluster_id: ${{ facts.old.cluster_id }}
-          name: ${{ facts.old.name }}
-          peer_url: ${{ facts.old.peer_url }}
-          past: ${{ facts.old.commit }}
-          size: ${{ facts.old.size }}
-          to: ${{ facts.old.raise_to }}
-          has_unapplied: ${{ facts.old.has_unapplied }}
+        with: {host: "${{ facts.old.swapped | first }}", old: "${{ facts.old }}"}
       - id: start
         when: facts.old.raise_to == 0
         phase: {title: Start etcd and wait for a leader, running: Starting etcd and waiting for a leader, done: Started etcd}
@@ -115,9 +99,7 @@ steps:
       # Wait for a leader.
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
   # Resume the clients and agents that an earlier recovery has paused.
-  - id: release
-    include: parts/release-holds
-    with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients }}"}
+  - {id: release, include: parts/release-holds, with: {paused: "${{ paused }}"}}
   # Wait for the Kubernetes API servers that were stopped.
   - id: control_plane
     when: facts.plane.hosts | length > 0

@@ -10,9 +10,7 @@ parameters:
     default: inventory.alive
     help: The hosts to check.
   restart: {type: text, many: true, default: "${{ [] }}", help: Further hosts on which etcd is known to hang.}
-  thaw: {type: host, many: true, default: "${{ [] }}", help: The hosts that an earlier recovery has left frozen.}
-  control_planes: {type: host, many: true, default: "${{ [] }}", help: The hosts whose control plane an earlier recovery has left stopped.}
-  start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
+  paused: {type: object, default: none, help: The clients and agents that an earlier recovery has left paused.}
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ hosts }}"}}}
   hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
@@ -63,9 +61,7 @@ steps:
     if_stuck: >-
       if a majority runs but elects no leader, check the peer ports and the disks: etcdops logs
   # Resume the clients and agents that an earlier recovery has paused.
-  - id: release
-    include: parts/release-holds
-    with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients }}"}
+  - {id: release, include: parts/release-holds, with: {paused: "${{ paused }}"}}
   # Wait for the Kubernetes API servers that were stopped.
   - id: control_plane
     when: facts.plane.hosts | length > 0

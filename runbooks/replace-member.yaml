@@ -68,11 +68,7 @@ steps:
   # Add the new member, wait until it has caught up, and promote it.
   - id: join
     include: join-member
-    with:
-      host: ${{ host }}
-      dialled: ${{ facts.change.is_same_host }}
-      old_data_to: ${{ old_data_to }}
-      command: ${{ facts.change.command }}
+    with: {host: "${{ host }}", old_data_to: "${{ old_data_to }}", command: "${{ facts.change.command }}"}
 
   # If the new member was added first, remove the old member and fence its host now.
   - id: out_last

@@ -1,10 +1,8 @@
 title: ${{ 'Downgrade' if down else 'Upgrade' }} ${{ cluster.name }} to etcd ${{ target }}
 description: |
-  Moves all members to another version, one minor version and one member at a time, the leader last.
-  Known obstacles are checked before the first change. Settings are validated against the new binary
-  and changed together with it. If the new version cannot read the WAL, a raft snapshot is written
-  first. If a member does not start, its host rolls back the binaries and settings, and the run
-  stops.
+  Moves all members to another version, one minor version and one member at a time, the leader last. Known obstacles are checked before the first
+  change. Settings are validated against the new binary and changed together with it. If the new version cannot read the WAL, a raft snapshot is
+  written first. If a member does not start, its host rolls back the binaries and settings, and the run stops.
 parameters:
   to: {type: text, help: "The version: 3.6.16, or 3.6 for the newest available 3.6."}
   binaries: {type: text, default: none, help: "A local directory with etcd's binaries, or with one subdirectory per version."}

@@ -34,7 +34,7 @@ steps:
       done: Replaced an old member with ${{ item }}
     for_each: joining
     steps:
-      - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+      - {id: join, include: join-member, with: {host: "${{ item }}", among: "${{ hosts }}"}}
       - id: out
         include: remove-member
         with:

@@ -1,9 +1,8 @@
-title: Back up ${{ cluster.name }} and remove ${{ members | join(', ') }}
+title: Back up ${{ cluster.name }} and remove ${{ sequence.remove | join(', ') }}
 description: |
   Removes the members that a recovery cannot bring back, after one backup for all of them.
 parameters:
-  members: {type: text, many: true, help: The members to remove.}
-  recovering: {type: bool, help: The cluster had no quorum before this plan.}
+  sequence: {type: object, help: The sequence of `recover-full`.}
   without: {type: text, many: true, help: The abandoned hosts.}
   sent_away: {type: text, many: true, help: The hosts whose data directory stays in place until a later step sends it away.}
 steps:
@@ -11,7 +10,7 @@ steps:
   - {id: backup, include: backup, with: {copies: false, prune: false, purpose: before-recovery}}
   # Remove the members, one at a time.
   - id: each
-    for_each: members
+    for_each: sequence.remove
     steps:
       # Remove the member, and fence its host.
       - id: out
@@ -20,6 +19,6 @@ steps:
           member: ${{ item }}
           take_backup: false
           tell: false
-          recovering: ${{ recovering }}
+          recovering: ${{ sequence.quorum == 'start' }}
           abandon: ${{ item in without }}
           keep_data: ${{ item in sent_away }}

@@ -5,7 +5,6 @@ description: |
 parameters:
   survivor: {type: host, help: The host to rebuild from.}
   rebuild: {type: object, help: The output of `recovery.from_survivor`.}
-  named: {type: bool, help: The operator chose the survivor.}
   defragment: {type: bool, help: Compact and defragment the database.}
 facts:
   data: {hosts: "${{ survivor }}", do: {etcd.survey: {}}}
@@ -36,7 +35,7 @@ steps:
               members: ${{ facts.dead.members }}
               empty: ${{ rebuild.empty }}
               seen: ${{ rebuild.latest }}
-              named: ${{ named }}
+              named: ${{ rebuild.is_named }}
               discarded: ${{ rebuild.discarded }}
               forced: true
         do: {etcd.revoke_leases: {revoke: "${{ rebuild.revoke }}", alone: true}}

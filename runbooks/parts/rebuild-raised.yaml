@@ -4,21 +4,12 @@ description: |
   the other members receive when they join.
 parameters:
   host: {type: host, help: The host with the newest data.}
-  joiners: {type: host, many: true, help: The hosts of the other members.}
-  member: {type: text, help: The ID of its member in hex.}
-  cluster_id: {type: text, help: The cluster ID in hex.}
-  name: {type: text, help: The name of its member.}
-  peer_url: {type: text, help: The peer URL of its member.}
-  past: {type: number, help: Its commit index.}
-  size: {type: number, help: The size of its database in bytes.}
-  to: {type: number, help: The new revision.}
-  has_unapplied: {type: bool, help: Its WAL has committed requests that its database has not applied.}
+  old: {type: object, help: The output of `recovery.put_back`.}
 facts:
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
 let:
   # The raised revision is not in the WAL. After a Raft snapshot, members that join receive the database instead.
   forced: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
-  others: ${{ joiners | names }}
 steps:
   - id: alone
     phase:
@@ -29,8 +20,8 @@ steps:
     steps:
       # Raise the revision in the database, so that watch clients resync.
       - id: raise
-        when: not has_unapplied
-        do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}}
+        when: not old.has_unapplied
+        do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ old.raise_to }}"}}
       # Set force-new-cluster for one start.
       - id: forced
         hold: {service.override: {name: force-new-cluster, settings: "${{ forced }}"}}
@@ -39,12 +30,12 @@ steps:
           - id: start
             do:
               etcd.force_new_cluster:
-                member: ${{ member }}
-                cluster: ${{ cluster_id }}
-                name: ${{ name }}
-                peer_url: ${{ peer_url }}
+                member: ${{ old.member_id }}
+                cluster: ${{ old.cluster_id }}
+                name: ${{ old.name }}
+                peer_url: ${{ old.peer_url }}
                 client_url: ${{ host.client_url }}
-                past: ${{ past }}
+                past: ${{ old.commit }}
                 settings: ${{ forced }}
                 version: ${{ facts.copies.version }}
             expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
@@ -53,29 +44,29 @@ steps:
       - {id: unforced, include: parts/restart-unforced, with: {host: "${{ host }}"}}
       # If the WAL had unapplied requests, raise the revision only now.
       - id: raised
-        when: has_unapplied
+        when: old.has_unapplied
         include: parts/restart-raised
-        with: {host: "${{ host }}", data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}
+        with: {host: "${{ host }}", data_dir: "${{ facts.copies.data_dir }}", to: "${{ old.raise_to }}"}
       # Wait until the member is healthy.
       - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
       # Verify a read and a write.
       - {id: prove, do: {etcd.prove: {}}, within: 1m}
   - id: grow
-    for_each: others
+    for_each: old.joiners
     as: joiner
     phase:
-      title: Add ${{ others | join(', ') }} back to the cluster
-      running: Adding ${{ others | join(', ') }} back to the cluster
-      done: Added ${{ others | join(', ') }} back to the cluster
+      title: Add ${{ old.joiners | join(', ') }} back to the cluster
+      running: Adding ${{ old.joiners | join(', ') }} back to the cluster
+      done: Added ${{ old.joiners | join(', ') }} back to the cluster
     steps:
       # Add a new member on the host.
       - id: join
         include: join-member
-        with: {host: "${{ joiner }}", like: "${{ host }}", recovering: true, dialled: true, size: "${{ size }}"}
+        with: {host: "${{ joiner }}", recovery: {like: "${{ host }}", size: "${{ old.size }}"}}
         if_stuck: >-
           to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member ${{ joiner }}, then
           etcdops add-member for each host that has not joined yet
   - id: members
     phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
     include: parts/prove-members
-    with: {hosts: "${{ [host.name] + others }}"}
+    with: {hosts: "${{ [host.name] + old.joiners }}"}

@@ -1,22 +1,19 @@
-title: Regain quorum with the data on ${{ source.name }}
+title: Regain quorum with the data on ${{ sequence.source }}
 description: |
   Starts the members whose data is intact. Hosts whose data must not count toward a quorum are fenced first.
 parameters:
-  source: {type: host, help: The host with the newest data.}
-  start: {type: host, many: true, help: The hosts on which etcd starts with its own data.}
-  restart: {type: host, many: true, help: The hosts on which etcd hangs.}
-  overrule: {type: host, many: true, help: The hosts whose data must not count toward a quorum.}
+  sequence: {type: object, help: The sequence of `recover-full`.}
 facts:
-  newest: {hosts: "${{ source }}", do: {etcd.survey: {}}}
+  newest: {hosts: "${{ sequence.source }}", do: {etcd.survey: {}}}
 steps:
   - id: lost
-    when: overrule | length > 0
+    when: sequence.overrule | length > 0
     phase:
-      title: Stop and fence etcd on ${{ overrule | names | join(', ') }}
-      running: Stopping etcd on ${{ overrule | names | join(', ') }}
-      done: Stopped and fenced etcd on ${{ overrule | names | join(', ') }}
+      title: Stop and fence etcd on ${{ sequence.overrule | join(', ') }}
+      running: Stopping etcd on ${{ sequence.overrule | join(', ') }}
+      done: Stopped and fenced etcd on ${{ sequence.overrule | join(', ') }}
     include: parts/stop-and-fence
-    with: {hosts: "${{ overrule }}"}
+    with: {hosts: "${{ sequence.overrule }}"}
   # Plan the later steps with the member list of the newest data.
   - id: listed
     do:
@@ -25,4 +22,4 @@ steps:
         cluster: ${{ facts.newest.cluster_id }}
         version: ${{ facts.newest.version }}
   # Start the members, and wait for a leader.
-  - {id: intact, include: recover-start, with: {hosts: "${{ start }}", restart: "${{ restart | names }}"}}
+  - {id: intact, include: recover-start, with: {hosts: "${{ sequence.start }}", restart: "${{ sequence.restart }}"}}

@@ -1,10 +1,10 @@
-title: Move the old data of ${{ hosts | names | join(', ') }} to ${{ keeper.name }}
+title: Move the old data of ${{ hosts | names | join(', ') }} to ${{ kept_on }}
 description: |
-  Frees the disks of stopped and fenced members for a restore. Nothing is deleted before the other host has a verified copy.
+  Frees the disks of stopped and fenced members. Nothing is deleted before the other host has a verified copy.
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is moved.}
-  keeper: {type: host, help: The host that receives the data.}
-  path: {type: text, help: The destination directory on that host.}
+  kept_on: {type: text, help: The host that receives the data.}
+  kept_in: {type: text, help: The destination directory on that host.}
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
 steps:
@@ -16,12 +16,9 @@ steps:
       etcd.send_data:
         data_dir: ${{ facts.etcd.data_dir }}
         wal_dir: ${{ facts.etcd.wal_dir }}
-        to: ${{ keeper }}
-        folder: ${{ path }}
+        to: ${{ kept_on }}
+        folder: ${{ kept_in }}
     timeout: 12h
-    if_stuck: &stuck >-
-      nothing is deleted before ${{ keeper }} has a complete copy; once ${{ keeper }} is reachable and has disk space:
-      etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
   # Verify the archive, and delete the original.
   - id: delete
     hosts: ${{ hosts }}
@@ -29,9 +26,8 @@ steps:
       etcd.delete_data:
         data_dir: ${{ facts.etcd.data_dir }}
         wal_dir: ${{ facts.etcd.wal_dir }}
-        kept_on: ${{ keeper }}
+        kept_on: ${{ kept_on }}
         kept: ${{ steps.send.path }}
         sha256: ${{ steps.send.sha256 }}
         size: ${{ steps.send.size }}
     timeout: 4h
-    if_stuck: *stuck

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use clap::{Arg, Command};
+use indexmap::IndexMap;
 
 use super::scan::Scan;
 use super::{spellings, usage_errors};
@@ -225,7 +226,7 @@ fn command_row(command: &Command) -> Row {
 
 /// The selected arguments under their headings, positional ones first.
 fn argument_sections(command: &Command, length: Length, select: fn(&Arg) -> bool) -> Vec<Section<'_>> {
-    let mut sections: Vec<Section<'_>> = vec![("Arguments", Vec::new())];
+    let mut sections = IndexMap::from([("Arguments", Vec::new())]);
     let is_built_in = |arg: &Arg| matches!(arg.get_long(), Some("help" | "version"));
     for arg in command.get_arguments().filter(|arg| select(arg) && !arg.is_hide_set() && !is_built_in(arg)) {
         if length == Length::Short && arg.is_hide_short_help_set() {
@@ -233,12 +234,9 @@ fn argument_sections(command: &Command, length: Length, select: fn(&Arg) -> bool
         }
 
         let title = arg.get_help_heading().unwrap_or(if arg.is_positional() { "Arguments" } else { "Flags" });
-        match sections.iter_mut().find(|(known, _)| *known == title) {
-            Some((_, rows)) => rows.push(argument_row(arg, length)),
-            None => sections.push((title, vec![argument_row(arg, length)])),
-        }
+        sections.entry(title).or_default().push(argument_row(arg, length));
     }
-    sections
+    sections.into_iter().collect()
 }
 
 fn argument_row(arg: &Arg, length: Length) -> Row {

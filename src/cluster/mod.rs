@@ -13,6 +13,7 @@ pub mod member_lookup;
 pub mod metrics;
 pub mod model;
 pub mod observed;
+pub mod old_data_place;
 pub mod problem_code;
 pub mod proxy;
 pub mod runs;

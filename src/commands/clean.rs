@@ -1,7 +1,8 @@
 //! `etcdops clean`: deletes old data that earlier runs left on hosts, or moves it to the backup store.
 
 use crate::base::hint::{Hint, etcdops};
-use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
+use crate::cluster::old_data_place::OldDataPlace;
+use crate::op::host::old_data_dirs::move_command;
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 use crate::session::input::hosts::select_hosts;
 use crate::session::runs::cleanup::{Cleanup, UniqueData, suggest_move};
@@ -15,7 +16,7 @@ pub struct CleanArgs {
     pub hosts: Vec<String>,
     /// Move data that would be kept off its host. PLACE must be `backups`, the backup store
     #[arg(long, value_name = "PLACE")]
-    pub old_data_to: Option<String>,
+    pub old_data_to: Option<OldDataPlace>,
     /// Show what would be deleted and kept, then exit
     #[arg(long)]
     pub plan: bool,
@@ -35,9 +36,9 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
         ));
     }
 
-    let unique_data = match args.old_data_to.as_deref() {
+    let unique_data = match &args.old_data_to {
         None => UniqueData::Keep,
-        Some(TO_BACKUPS) => UniqueData::Move,
+        Some(OldDataPlace::BackupStore) => UniqueData::Move,
         Some(other) => {
             return Err(Failure::usage(format!(
                 "invalid --old-data-to {other}: clean moves data only to the backup store"

@@ -54,7 +54,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         return Err(undeclared(&settings));
     }
 
-    let mut resize = args.old_data.parameters()?;
+    let mut resize = args.old_data.parameters();
     let install = args.install.parameters()?;
     if version.is_none()
         && let Some(flag) = install.keys().next()

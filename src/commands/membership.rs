@@ -94,7 +94,7 @@ pub struct UpdateArgs {
 }
 
 pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failure> {
-    let mut parameters = args.old_data.parameters()?;
+    let mut parameters = args.old_data.parameters();
     let mut cluster = ConnectedCluster::of(context, &args.change).await?;
     let host = match &args.host {
         Some(host) => host.clone(),
@@ -118,7 +118,7 @@ pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failur
 }
 
 pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
-    let mut parameters = args.old_data.parameters()?;
+    let mut parameters = args.old_data.parameters();
     let cluster = ConnectedCluster::of(context, &args.change).await?;
     if let Some(set) = &cluster.settings.cluster.statefulset {
         return Box::pin(statefulset::print_replacement(&cluster, args, set)).await;

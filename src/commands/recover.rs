@@ -24,6 +24,7 @@ use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::connect::RealTransport;
 use crate::playground::drill;
 use crate::procedures::recovery::method::{Flag, Method};
@@ -78,7 +79,7 @@ pub struct RecoverArgs {
     /// restore starts. Also for --full and --force-new-cluster
     #[arg(long, value_name = "PLACE")]
     #[arg(help_heading = "Flags for restores")]
-    pub old_data_to: Option<String>,
+    pub old_data_to: Option<OldDataPlace>,
     /// Upload the backup to each member, or once and let the others join it. `auto` uploads once if the cluster is down
     /// and the link is slow. Also for --full
     #[arg(long, value_name = "HOW", value_parser = ["auto", "once", "each"])]
@@ -169,7 +170,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         if let Some(set) = &settings.cluster.statefulset {
             return Box::pin(statefulset::run(context, args, set, settings, transport)).await;
         }
-        args.check_without(&settings.cluster)?;
+        args.check_named_hosts(&settings.cluster)?;
 
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
         match Box::pin(run_method(restorer, args, method.clone(), None)).await {
@@ -211,14 +212,14 @@ impl Restorer<'_> {
         Ok(Exit::Done)
     }
 
-    /// The parameters that resume what unfinished recoveries have paused.
-    async fn list_pending_releases(&self) -> Parameters {
+    /// The parameter that resumes what unfinished recoveries have paused.
+    async fn collect_paused(&self) -> Parameters {
         let Self { context, options, settings, transport, .. } = *self;
         let cluster = &settings.cluster;
 
         let runs = runs::load_known_runs(context, cluster, &Observed::default(), &options.dead, transport).await;
         let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
-        non_empty_parameters(attempts.list_releases(|host| !options.dead.contains(host)))
+        non_empty_parameters([("paused", json!(attempts.find_paused(|host| !options.dead.contains(host))))])
     }
 }
 
@@ -244,11 +245,11 @@ async fn run_method(
     match method {
         Method::Guided => Box::pin(guided::run(restorer)).await,
         Method::Full => Box::pin(full::run(restorer, args, survey)).await,
-        Method::Start => restorer.act("recover-start", &restorer.list_pending_releases().await).await,
+        Method::Start => restorer.act("recover-start", &restorer.collect_paused().await).await,
         Method::PutBack { hosts, of_cluster } => {
             let hosts = (!hosts.is_empty()).then(|| hosts.join(","));
             parameters.extend(non_empty_parameters([("hosts", json!(hosts)), ("of_cluster", json!(of_cluster))]));
-            parameters.extend(restorer.list_pending_releases().await);
+            parameters.extend(restorer.collect_paused().await);
             restorer.act("recover-put-back", &parameters).await
         }
         Method::Survivor(host) => {

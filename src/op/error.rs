@@ -9,7 +9,7 @@ use crate::cluster::statefulset::MANUAL;
 use crate::findings::login::MissingGrant;
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
     /// The name does not resolve.

@@ -88,10 +88,23 @@ fn render_heading(title: &str, view: &View<'_>) -> String {
     bold.join("\n")
 }
 
-/// The parameters that have a value, as `name=value`.
+/// The parameters that have a value, as `name=value`. An object has one `name.field=value` for each field that is set.
 pub(super) fn format_parameters(plan: &Plan) -> Vec<String> {
-    let given = plan.parameters.iter().filter(|(_, value)| !value.is_null());
-    given.map(|(name, value)| format!("{name}={}", format_parameter_value(value))).collect()
+    let mut shown = Vec::new();
+    for (name, value) in plan.parameters.iter().filter(|(_, value)| !value.is_null()) {
+        let Some(fields) = value.as_object() else {
+            shown.push(format!("{name}={}", format_parameter_value(value)));
+            continue;
+        };
+
+        for (field, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+            let text = format_parameter_value(value);
+            if !text.is_empty() {
+                shown.push(format!("{name}.{field}={text}"));
+            }
+        }
+    }
+    shown
 }
 
 fn format_parameter_value(value: &serde_json::Value) -> String {

@@ -107,8 +107,7 @@ fn a_file_is_salvaged_and_rehearsed_without_a_cluster() {
     let rehearsal = json(&cli, &["rehearse", "new.db"]);
     assert!(rehearsal["failure"].is_null() && rehearsal["took_ms"].as_u64() > Some(0), "{rehearsal}");
     let salvaged = json(&cli, &["backups", "salvage", "new.db"]);
-    let _ =
-        cli.run(["backups", "get", "/app/a", "--from", salvaged["path"].as_str().unwrap()]).code(0).stdout("kept");
+    let _ = cli.run(["backups", "get", "/app/a", "--from", salvaged["path"].as_str().unwrap()]).code(0).stdout("kept");
     let _ = cli.run(["rehearse", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
 }
 

@@ -59,3 +59,9 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
         std::thread::sleep(pause.clamp(Duration::from_millis(5), Duration::from_millis(500)));
     }
 }
+
+/// The parameter `sequence` of `recover-full` with these fields, and with the defaults for the others.
+pub fn complete_sequence(fields: serde_json::Value) -> serde_json::Value {
+    use etcdops::procedures::recovery::steps::recovery_full::FullSequence;
+    serde_json::json!(serde_json::from_value::<FullSequence>(fields).unwrap())
+}

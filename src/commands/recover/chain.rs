@@ -95,11 +95,6 @@ impl<'a> Restore<'a> {
 
     /// The plan of the restore is not shown again, so it must take the route of its preview.
     pub(super) fn keep_upload_route(&mut self, preview: &Plan) {
-        // An operator's copy of the runbook may predate the parameter, and would then be skipped.
-        if !preview.parameters.contains_key("upload") {
-            return;
-        }
-
         let has_joins = preview.has_effect(|effects| matches!(effects.cluster, Some(ClusterEffect::AddsMember { .. })));
         self.parameters.insert("upload".to_owned(), json!(if has_joins { "once" } else { "each" }));
     }

@@ -5,21 +5,19 @@ use serde_json::json;
 use super::RecoverArgs;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::source::RestoreSource;
+use crate::procedures::recovery::steps::leases::Revoke;
+use crate::procedures::recovery::steps::options::RecoveryOptions;
 use crate::session::Failure;
 use crate::session::act::non_empty_parameters;
 use crate::session::advice::refusal::check_hosts;
 use crate::session::input::act_options::Parameters;
-use crate::session::input::act_options::old_data_to::check_old_data_destination;
 
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.
     pub(super) fn method(&self) -> Result<Method, Failure> {
-        if let Some(place) = &self.old_data_to {
-            check_old_data_destination(place)?;
-        }
-
         let method = self.selected_method();
         match self.flags().find(|flag| !method.accepts(*flag)) {
             Some(flag) => Err(refuse_ignored_flag(flag)),
@@ -50,7 +48,11 @@ impl RecoverArgs {
         }
     }
 
-    pub(super) fn check_without(&self, cluster: &ClusterConfig) -> Result<(), Failure> {
+    /// Refuses hosts that the inventory lacks, and a host that is both abandoned and used.
+    pub(super) fn check_named_hosts(&self, cluster: &ClusterConfig) -> Result<(), Failure> {
+        if let Some(OldDataPlace::Host { host, .. }) = &self.old_data_to {
+            check_hosts(Flag::OldDataTo.name(), std::slice::from_ref(host), cluster)?;
+        }
         check_hosts(Flag::Without.name(), &self.without, cluster)?;
 
         let survivor = self.from_survivor.as_slice();
@@ -101,7 +103,7 @@ impl RecoverArgs {
             match flag {
                 Flag::Revision | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
                 Flag::Without => add(flag.name(), Some(self.without.join(","))),
-                Flag::OldDataTo => add(flag.name(), self.old_data_to.clone()),
+                Flag::OldDataTo => add(flag.name(), self.old_data_to.as_ref().map(OldDataPlace::to_string)),
                 Flag::Upload => add(flag.name(), self.upload.clone()),
                 Flag::BumpRevision => {
                     add(flag.name(), self.bump_revision.filter(|by| *by > 0).map(|by| by.to_string()));
@@ -141,17 +143,6 @@ impl RecoverArgs {
         if !hosts.is_empty() {
             parameters.extend(non_empty_parameters([("members", json!(hosts.join(",")))]));
         }
-
-        // A restore has separate parameters for each kind of destination.
-        parameters.remove("old_data_to");
-        if let Some(place) = &self.old_data_to {
-            parameters.extend(match place.split_once(':') {
-                Some((host, path)) => {
-                    non_empty_parameters([("old_data_on", json!(host)), ("old_data_path", json!(path))])
-                }
-                None => non_empty_parameters([("old_data_to_backups", json!(true))]),
-            });
-        }
         parameters
     }
 
@@ -175,41 +166,41 @@ impl RecoverArgs {
             ));
         }
 
-        let mut parameters = self.lease_parameters();
-        parameters.extend(non_empty_parameters([("host", json!(self.members.first()))]));
-        parameters.extend(non_empty_parameters(self.no_bump_revision.then_some(("raise", json!(false)))));
-        Ok(parameters)
+        Ok(non_empty_parameters([("host", json!(self.members.first())), ("options", json!(self.to_options()))]))
     }
 
-    /// The parameters that the methods share. Without them the runbook decides.
+    /// The parameters that the methods share. A flag that is not given is left out, because not every runbook has its
+    /// parameter.
     pub(super) fn shared_parameters(&self) -> Parameters {
-        let mut parameters = self.lease_parameters();
-        parameters.extend(non_empty_parameters([
+        non_empty_parameters([
+            ("options", json!(self.to_options())),
             ("without", json!(self.without)),
-            ("old_data_to", json!(self.old_data_to)),
             ("upload", json!(self.upload)),
-        ]));
-
-        let bump = match self.bump_revision {
-            None if self.no_bump_revision => Some(("raise", json!(false))),
-            None => None,
-            // `--bump-revision` without a value.
-            Some(0) => Some(("raise", json!(true))),
-            Some(by) => Some(("bump", json!(by))),
-        };
-        parameters.extend(non_empty_parameters(bump));
-        parameters
+        ])
     }
 
-    pub(super) fn lease_parameters(&self) -> Parameters {
-        let to_revoke = if self.revoke_leases {
-            Some("all")
-        } else if self.keep_leases {
-            Some("none")
-        } else {
-            None
+    pub(super) fn to_options(&self) -> RecoveryOptions {
+        let raise = match self.bump_revision {
+            None if self.no_bump_revision => Some(false),
+            // `--bump-revision` without a value.
+            Some(0) => Some(true),
+            None | Some(_) => None,
         };
-        non_empty_parameters([("leases", json!(to_revoke))])
+
+        let leases = if self.revoke_leases {
+            Revoke::All
+        } else if self.keep_leases {
+            Revoke::None
+        } else {
+            Revoke::Locks
+        };
+
+        RecoveryOptions {
+            bump: self.bump_revision.unwrap_or_default(),
+            raise,
+            leases,
+            old_data_to: self.old_data_to.clone().unwrap_or_default(),
+        }
     }
 }
 

@@ -190,10 +190,16 @@ fn forecast_backup(
 
 fn collect_parameters(args: &RecoverArgs, survey: &Survey, sequence: &Sequence) -> Parameters {
     let is_reachable = |host: &String| survey.found.services.contains_key(host) && !survey.goal.dead.contains(host);
+    let mut paused = survey.attempts.find_paused(is_reachable);
+    // A rebuild or a restore stops and starts the clients itself.
+    paused.clients &= !sequence.replaces_cluster();
+
     let mut parameters = args.shared_parameters();
-    parameters.extend(non_empty_parameters(
-        [sequence.parameters(&survey.goal), survey.attempts.list_releases(is_reachable)].concat(),
-    ));
+    parameters.extend(non_empty_parameters([
+        ("sequence", json!(sequence.to_parameter(&survey.goal))),
+        ("without", json!(sequence.without)),
+        ("paused", json!(paused)),
+    ]));
     parameters
 }
 

@@ -7,6 +7,7 @@ use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
 use crate::base::hint::{Hint, etcdops};
 use crate::procedures::recovery::assess::{Assessment, UpTo};
+use crate::procedures::recovery::steps::options::RecoveryOptions;
 use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
 use crate::ui::plan_view::chain::Sequel;
@@ -30,9 +31,12 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let then = etcdops("backup") + " && " + restore_command.clone();
 
     // The first run rebuilds the survivor alone.
-    let mut parameters =
-        non_empty_parameters([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then.to_string()))]);
-    parameters.extend(args.lease_parameters());
+    let options = RecoveryOptions { leases: args.to_options().leases, ..RecoveryOptions::default() };
+    let parameters = non_empty_parameters([
+        ("survivor", json!(host)),
+        ("options", json!(options)),
+        ("then", json!(then.to_string())),
+    ]);
     let sequel = Sequel {
         title: format!("Rebuild {} from a survivor, then restore all members", settings.cluster.name),
         phases: vec!["Back up the survivor".to_owned(), "Restore all members from that backup".to_owned()],

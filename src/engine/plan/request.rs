@@ -30,13 +30,13 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// All string values of the parameters. Lists such as `etcd-1,etcd-2` are split into their items.
+    /// The words in the values of the parameters, at any depth. `etcd-1,etcd-2` and `etcd-1:/srv` have two words each.
     pub fn parameter_values(&self) -> impl Iterator<Item = &str> {
-        let values = self.parameters.values().flat_map(|value| match value {
-            Value::Array(list) => list.as_slice(),
-            one => std::slice::from_ref(one),
-        });
-        values.filter_map(Value::as_str).flat_map(|text| text.split(',')).map(str::trim)
+        let mut texts = Vec::new();
+        for value in self.parameters.values() {
+            collect_texts(value, &mut texts);
+        }
+        texts.into_iter().flat_map(|text| text.split([',', ':'])).map(str::trim)
     }
 
     /// Whether a parameter has the host's name as its value.
@@ -51,6 +51,15 @@ impl Request<'_> {
 
     pub fn is_dead(&self, host: &str) -> bool {
         self.dead.iter().any(|dead| dead == host)
+    }
+}
+
+fn collect_texts<'v>(value: &'v Value, texts: &mut Vec<&'v str>) {
+    match value {
+        Value::String(text) => texts.push(text),
+        Value::Array(items) => items.iter().for_each(|item| collect_texts(item, texts)),
+        Value::Object(fields) => fields.values().for_each(|field| collect_texts(field, texts)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 

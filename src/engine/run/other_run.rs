@@ -8,10 +8,10 @@ use super::store::{Store, StoredRun};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::cluster::runs::summary::{RestoreRevert, RunSummary};
 use crate::engine::event::{EventKind, RunOutcome};
 use crate::op::host::Marker;
-use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::op::{self};
 use crate::transport::{Transport, query_host};
 
@@ -147,7 +147,7 @@ pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
                 .otherwise(Hint::when("if no directory was renamed yet", start))
         }
         RestoreRevert::SaveOldData => {
-            let save = etcdops("clean").args(["--all-hosts", "--old-data-to", TO_BACKUPS]);
+            let save = etcdops("clean").args(["--all-hosts", "--old-data-to"]).arg(OldDataPlace::BackupStore);
             Hint::when("to go back, save the data from before the restore", save)
                 .line(Hint::after("then restore the newest of those backups", restore))
         }

@@ -16,7 +16,6 @@ use super::public::PUBLIC;
 use super::types::{Source, SourceKind};
 use crate::base::sort::CollectMap;
 use crate::base::suggest::{closest_match, describes_deletion};
-use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 
 /// The source of a runbook.
@@ -209,9 +208,7 @@ impl Catalogue {
         let (source, document) = match SourceFile::read_bytes(path) {
             Ok(bytes) => match SourceFile::from_bytes(&shown, &bytes) {
                 Ok(source) => (source.clone(), parse_runbook(source)),
-                Err(found) => {
-                    (SourceFile::new(shown, String::from_utf8_lossy(&decode_with_bom(&bytes))), Err(vec![*found]))
-                }
+                Err(invalid) => (invalid.source, Err(vec![invalid.problem])),
             },
             // One such file must not disable the other runbooks.
             Err(error) if is_in_directory => {

@@ -8,6 +8,7 @@ use crate::base::frame::Frame;
 use crate::base::hint::{Command, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::host::service::ServiceState;
 use crate::op::DataDirState;
 
@@ -89,12 +90,9 @@ impl OldDataDir {
     }
 }
 
-/// The value of `--old-data-to` that names the backup store.
-pub const TO_BACKUPS: &str = "backups";
-
 /// The command that frees the disk space of all old data on these hosts, whatever it contains.
 pub fn move_command<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Command {
-    etcdops("clean").args(BTreeSet::from_iter(hosts)).arg("--old-data-to").arg(TO_BACKUPS)
+    etcdops("clean").args(BTreeSet::from_iter(hosts)).arg("--old-data-to").arg(OldDataPlace::BackupStore)
 }
 
 /// Old data that leaves its host. Only paths that [`ListOldDataDirs`] reports can be moved.

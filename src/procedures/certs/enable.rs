@@ -9,6 +9,7 @@ mod member;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use serde_json::Value;
 
 use self::files::FilePlanner;
 pub use self::member::find_separate_port;
@@ -48,15 +49,24 @@ impl Goal {
 }
 
 /// The work of a run. Each map has only the hosts that need that change.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct Conversion {
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct Conversion {
+    /// The hosts that need any change.
     hosts: BTreeSet<String>,
+    /// By host, the path of the CA file to write.
     bundles: BTreeMap<String, String>,
+    /// By host, the `files` for `certificates.make`.
     certificates: BTreeMap<String, NewKeyPair>,
+    /// By host, the `files` for `certificates.renew`.
     renewals: BTreeMap<String, Vec<Renewed>>,
+    /// By host, the settings of the first pass, for `tls.apply`.
     clients: BTreeMap<String, Vec<String>>,
+    /// By host, the member's `id`, its settings `set`, and its peer URLs `both` and `after`.
+    #[schemars(with = "Value")]
     peers: BTreeMap<String, PeerMove>,
+    /// The location of the CA key, if a certificate must be signed.
     ca_key: Option<String>,
+    /// A summary for the operator.
     says: String,
     #[serde(flatten)]
     briefing: Briefing,

@@ -7,6 +7,7 @@ mod source;
 use std::collections::BTreeMap;
 
 use self::files::Files;
+pub(super) use self::files::{Bundle, Issuance};
 use self::source::Source;
 use crate::base::hint::Hint;
 use crate::cluster::inventory::address::parse_url;

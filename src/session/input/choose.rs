@@ -129,7 +129,7 @@ pub(crate) async fn select_runbook(
         let title = entry.document().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "invalid".to_owned(), |title| replace_expressions(&title))
     };
-    let runnable = catalogue.entries().filter(|entry| !entry.is_internal());
+    let runnable = catalogue.entries().filter(|entry| entry.is_listed());
     let choices: Vec<Choice> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();
     let missing = Failure::usage("missing argument: RUNBOOK").hint(etcdops("runbooks list"));
     let index = select_one(context, options, "Runbook", &choices, missing).await?;

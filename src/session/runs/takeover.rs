@@ -1,13 +1,11 @@
 //! Lets a recovery take over from an earlier one whose process has ended. That run is abandoned only after the new plan
 //! is confirmed, so it can still be resumed after a refusal.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 use super::abandon;
 use super::adopt::{self, AdoptedRun};
-use super::{self, LocalRuns};
+use crate::session::runs::{self, LocalRuns};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
@@ -22,16 +20,13 @@ use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::{KnownRun, KnownRuns};
 use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
+use crate::procedures::recovery::steps::options::Paused;
 use crate::session::advice::failed_starts;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::step::Effects;
 use crate::step::effects::{BackupEffect, DataEffect, DependentEffect};
 use crate::transport::Transport;
-
-/// The effects that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
-const RELEASES: [(DependentEffect, &str); 2] =
-    [(DependentEffect::Thaws, "thaw"), (DependentEffect::StartsControlPlane, "control_planes")];
 
 fn is_part_of_recovery(run: &RunSummary) -> bool {
     run.is_recovery() || run.kind().prepares_recovery
@@ -174,22 +169,21 @@ impl FailedRecoveries {
         self.0.iter().filter(has_failed).map(describe_failed_attempt).collect()
     }
 
-    /// The parameters with which `recover-full` ends the holds of these runs.
-    pub(crate) fn list_releases(&self, is_reachable: impl Fn(&String) -> bool) -> Vec<(&'static str, Value)> {
+    /// What these runs have left paused, on the hosts where the next recovery can resume it.
+    pub(crate) fn find_paused(&self, is_reachable: impl Fn(&String) -> bool) -> Paused {
         let recoveries = self.0.iter().filter(|stored| is_part_of_recovery(&stored.summary()));
-        let cleanups: Vec<&PlannedCall> = recoveries.flat_map(list_pending_cleanups).collect();
 
-        let mut parameters = Vec::new();
-        for (release, parameter) in RELEASES {
-            let calls = cleanups.iter().filter(|call| call.effects().dependents == Some(release));
-            let hosts: BTreeSet<&String> =
-                calls.filter_map(|call| call.host.as_ref()).filter(|host| is_reachable(host)).collect();
-            parameters.push((parameter, json!(hosts)));
+        let mut paused = Paused::default();
+        for call in recoveries.flat_map(list_pending_cleanups) {
+            let host = call.host.clone().filter(&is_reachable);
+            match call.effects().dependents {
+                Some(DependentEffect::Thaws) => paused.frozen.extend(host),
+                Some(DependentEffect::StartsControlPlane) => paused.control_planes.extend(host),
+                Some(DependentEffect::StartsClients) => paused.clients = true,
+                _ => {}
+            }
         }
-        if cleanups.iter().any(|call| call.effects().dependents == Some(DependentEffect::StartsClients)) {
-            parameters.push(("start_clients", json!(true)));
-        }
-        parameters
+        paused
     }
 }
 

@@ -9,9 +9,10 @@ use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::base::size;
 use crate::cluster::host::Host;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::host::service::DiskState;
 use crate::op::host::OldDataState;
-use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
+use crate::op::host::old_data_dirs::move_command;
 use crate::op::{self, BackupStoreOp, CallError, Observations, Query, QueryResult};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts_or_default, refuse};
@@ -341,7 +342,7 @@ impl DiskSpace {
             if let Some(after_move) = after_move {
                 if after_move.shortages.is_empty() {
                     // The runbook supplies the command as text.
-                    let command = Hint::from_runbook(&format!("{command} --old-data-to {TO_BACKUPS}"));
+                    let command = Hint::from_runbook(&format!("{command} --old-data-to {}", OldDataPlace::BackupStore));
                     return Some(Hint::when("to move the old data to the backup store first", command));
                 }
                 shortages = after_move.shortages;

@@ -145,7 +145,8 @@ fn a_restore_that_starts_the_old_data_fails_at_once() {
         let (world, cluster) = cluster("3.6.16", 3);
         world.take_backup("kept");
         write(&world, 3);
-        let (earlier, plan) = (world.fork(), plan(&world, &cluster, "recover-from-backup", json!({ "bump": bump })));
+        let (earlier, plan) =
+            (world.fork(), plan(&world, &cluster, "recover-from-backup", json!({ "options": {"bump": bump} })));
         let kept = killed_after(&world, &plan, "new/swap");
         for host in HOSTS {
             world.restore_disk_image(host, &earlier);

@@ -45,7 +45,7 @@ fn ends_above(world: &World, plan: &Plan, observed: u64) {
 fn restore_raises_the_revision_by_default() {
     let (world, cluster) = kubernetes();
     world.take_backup("own");
-    let kept = told(&plan(&world, &cluster, "recover-from-backup", json!({"raise": false})));
+    let kept = told(&plan(&world, &cluster, "recover-from-backup", json!({"options": {"raise": false}})));
     assert!(kept.contains("is not raised") && kept.contains("Restart clients"), "{kept}");
 
     let first = plan(&world, &cluster, "recover-from-backup", json!({}));
@@ -80,9 +80,9 @@ fn members_that_rejoin_a_raised_survivor_get_its_revision() {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
-    let kept = plan(&world, &cluster, "recover-from-survivor", json!({"raise": false}));
+    let kept = plan(&world, &cluster, "recover-from-survivor", json!({"options": {"raise": false}}));
     assert!(!raises(&kept) && told(&kept).contains("is not raised"), "{}", told(&kept));
-    let first_part = json!({"grow": false, "then": "etcdops backup"});
+    let first_part = json!({"then": "etcdops backup"});
     assert!(!raises(&plan(&world, &cluster, "recover-from-survivor", first_part)));
     ends_above(&world, &plan(&world, &cluster, "recover-from-survivor", json!({})), BILLION);
 }
@@ -99,7 +99,7 @@ fn put_back_raises_the_revision_only_if_writes_are_missing() {
     assert!(!raises(&complete) && !told(&complete).contains("revision"), "{}", told(&complete));
 
     world.change_backups(|all| all[0].manifest.content.revision += 500);
-    let kept = plan(&world, &cluster, "recover-put-back", json!({"raise": false}));
+    let kept = plan(&world, &cluster, "recover-put-back", json!({"options": {"raise": false}}));
     assert!(!raises(&kept) && told(&kept).contains("Restart clients"), "{}", told(&kept));
     ends_above(&world, &plan(&world, &cluster, "recover-put-back", json!({})), BILLION);
 }

@@ -15,6 +15,7 @@ use super::runbooks::Runbooks;
 use super::setup;
 use crate::sim::safety::harness::Job;
 use crate::sim::safety::scenarios::{self, Clusters, Scenario};
+use crate::support::complete_sequence;
 use crate::world::World;
 
 pub struct PlanScenario {
@@ -133,6 +134,9 @@ impl Description {
 
         let mut parameters = self.with;
         parameters.values_mut().for_each(insert_next_ca);
+        if let Some(sequence) = parameters.get_mut("sequence") {
+            *sequence = complete_sequence(sequence.take());
+        }
         let runbook = runbook.to_owned();
         PlanScenario { title, runbook, world, cluster, parameters, dead: self.dead, replies: self.replies }
     }

@@ -40,16 +40,16 @@ fn restore_of_an_archive_is_refused_with_a_hint_to_extract_it() {
 fn etcdops_builds_the_data_directories_only_if_no_tool_fits() {
     for (version, has_tools, parameters, is_built) in [
         (V35, true, json!({}), false),
-        (V34, true, json!({"raise": false}), false),
+        (V34, true, json!({"options": {"raise": false}}), false),
         (V34, true, json!({}), true),
-        (V34, true, json!({"bump": 7}), true),
-        (V35, false, json!({"raise": false}), true),
+        (V34, true, json!({"options": {"bump": 7}}), true),
+        (V35, false, json!({"options": {"raise": false}}), true),
     ] {
         let (world, cluster) = backed_up(version);
         for host in cluster.hosts.iter().filter(|_| !has_tools) {
             world.remove_tools(&host.name);
         }
-        let is_raised = parameters != json!({"raise": false});
+        let is_raised = parameters != json!({"options": {"raise": false}});
         let plan = Asked { parameters, ..Asked::default() }.planned(&world, &cluster);
         assert_eq!(loss(&plan).contains("The revision is not raised"), !is_raised, "{}", loss(&plan));
         let calls = plan.steps.iter().flat_map(|step| &step.calls).filter(|call| call.action.name == "etcd.restore");
@@ -71,7 +71,7 @@ fn survivor_plan_announces_the_restore_that_follows() {
         let asked = Asked { runbook: "recover-from-survivor", parameters, ..Asked::default() };
         asked.planned(&world, &cluster)
     };
-    let first = plan(json!({"grow": false, "then": then}));
+    let first = plan(json!({"then": then}));
     assert!(loss(&first).contains("a second outage"), "{}", loss(&first));
     assert_eq!(first.summary.next_steps.last().unwrap().command.as_deref(), Some(then));
     let whole = plan(json!({}));

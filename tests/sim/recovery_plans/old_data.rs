@@ -18,8 +18,10 @@ fn old_data_moves_off_full_disks_before_the_restore() {
     }
     let refusal = Asked::default().refused(&world, &cluster, "etcd-1 has only 120 MiB free");
     assert!(refusal.hint.unwrap().to_string().contains("--old-data-to HOST:PATH"));
-    let asked =
-        |dir: &str| Asked { parameters: json!({"old_data_on": "etcd-2", "old_data_path": dir}), ..Asked::default() };
+    let asked = |dir: &str| Asked {
+        parameters: json!({"options": {"old_data_to": format!("etcd-2:{dir}")}}),
+        ..Asked::default()
+    };
     let plan = asked("/srv/old/").planned(&world, &cluster);
     let told = loss(&plan);
     let words = "The old data of etcd-1 and etcd-3 is copied to etcd-2:/srv/old/ and then deleted";

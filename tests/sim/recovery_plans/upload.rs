@@ -11,6 +11,7 @@ use etcdops::op::{Observations, Query};
 use serde_json::json;
 
 use super::{Asked, V34, V35, backed_up, loss};
+use crate::support::complete_sequence;
 use crate::world::{Uplink, World};
 
 const MB: u64 = 1_000_000;
@@ -114,7 +115,7 @@ fn a_join_that_would_be_refused_does_not_prevent_the_restore() {
     world.block_new_connections("etcd-3", "etcd-1");
     with_upload("once").refused(&world, &cluster, "etcd-3");
 
-    let full = json!({ "quorum": "backup", "backup": "own", "voters": ALL });
+    let full = json!({ "backup": "own", "sequence": complete_sequence(json!({ "quorum": "backup", "voters": ALL })) });
     for asked in [Asked::default(), Asked { runbook: "recover-full", parameters: full, ..Asked::default() }] {
         let plan = asked.planned(&world, &cluster);
         assert_eq!(list_uploads(&plan), ALL);

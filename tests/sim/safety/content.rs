@@ -31,5 +31,5 @@ fn two_recoveries_have_the_same_final_state_only_if_they_restore_the_same_data()
     let newest = final_state(json!({}));
     assert_eq!(newest, final_state(json!({ "backup": "2026-11-20-1200-bbbb-take" })));
     assert_ne!(newest, final_state(json!({ "backup": "2026-11-19-1200-aaaa-take" })));
-    assert_ne!(newest, final_state(json!({ "raise": false })));
+    assert_ne!(newest, final_state(json!({ "options": {"raise": false} })));
 }

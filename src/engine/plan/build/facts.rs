@@ -113,13 +113,17 @@ impl Builder<'_> {
 
     /// Whether the runbook supports `--dead`, and verifies that those hosts are unreachable.
     pub(super) fn supports_dead_hosts(&self) -> bool {
-        let requires = &self.request.runbook.requires;
-        if verifies_dead_hosts(requires) {
-            return true;
-        }
+        self.verifies_dead_hosts(&self.request.runbook.requires)
+    }
 
-        let mut parts = requires.iter().flat_map(SingleKeyMap::keys).filter(|name| is_part(name));
-        parts.any(|name| (self.request.includes)(name).is_ok_and(|part| verifies_dead_hosts(&part.requires)))
+    /// Whether one of these conditions, or one in a part among them, verifies that the hosts of `--dead` are unreachable.
+    fn verifies_dead_hosts(&self, requires: &[SingleKeyMap]) -> bool {
+        requires.iter().flat_map(SingleKeyMap::keys).any(|name| {
+            if is_part(name) {
+                return (self.request.includes)(name).is_ok_and(|part| self.verifies_dead_hosts(&part.requires));
+            }
+            name == "dead" || name == "newest"
+        })
     }
 
     /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, it refuses the
@@ -215,9 +219,4 @@ fn required_services(fact: &Fact, scope: &Scope) -> Vec<String> {
 fn eval_hosts(fact: &Fact, scope: &Scope) -> Option<Vec<String>> {
     let hosts = scope.eval_value(fact.hosts.as_ref()?).ok()?;
     bind::parse_names(hosts).ok()
-}
-
-/// Whether one of these conditions verifies that the hosts of `--dead` are unreachable.
-fn verifies_dead_hosts(requires: &[SingleKeyMap]) -> bool {
-    requires.iter().any(|keyed| keyed.contains_key("dead") || keyed.contains_key("newest"))
 }

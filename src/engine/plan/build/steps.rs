@@ -6,6 +6,7 @@ use crate::base::humanize::format_thousands;
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::{HoldRole, PlannedCall};
 use crate::engine::registry;
+use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::lint::ALL_HOSTS_HINT;
 use crate::engine::runbook::scope::collapse_entities;
 use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, SourceKind, Step, Unreachable};
@@ -336,6 +337,10 @@ impl<'a> Builder<'a> {
     ) -> Result<(), String> {
         let outer = self.single_host_scope(scope, hosts);
         self.with_included(name, &step.with, &outer, |builder, runbook, inner| {
+            // A part is a piece of the runbook that includes it, so it can read the output of that runbook's steps.
+            if is_part(name) {
+                inner.earlier = outer.earlier.clone();
+            }
             builder.check_requires(path, &runbook.requires, inner);
             builder.plan_runbook(runbook, path, inner);
         })

@@ -8,6 +8,7 @@ use crate::base::suggest::closest_match;
 use crate::base::yaml::Diagnostic;
 use crate::engine::registry::list_outputs;
 use crate::engine::runbook::document::CheckedFile;
+use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
 use crate::step::kind::ActionKind;
@@ -162,6 +163,10 @@ impl VisibleNames<'_> {
             if self.all_steps.contains_key(id) {
                 return Err(ResolveError::new(format!("the output of step `{id}` is not available here"))
                     .hint("a step can read only earlier steps, and cannot read into a `for_each` from outside"));
+            }
+            // A part also sees the steps of the runbook that includes it, and only planning knows those.
+            if is_part(&self.file.source.name) {
+                return Ok(Resolved { ty: Type::Any, is_deferred: true });
             }
             let known: Vec<&str> = self.steps.iter().map(|(id, _)| *id).collect();
             return Err(ResolveError::new(format!("unknown step `{id}`")).suggest(id, &known));

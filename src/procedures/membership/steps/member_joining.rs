@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::old_data_place::OldDataPlace;
 use super::service_unused::runs_unused_etcd;
+use crate::cluster::old_data_place::{OldDataOutputs, OldDataPlace};
 use crate::op::Observations;
 use crate::step::actions::service_inspect::{is_data_dir_empty, max_learners, member_name, read_startup_limit};
 use crate::step::majority::Majority;
@@ -20,13 +20,16 @@ pub struct MemberJoining {
     pub size: u64,
     /// Where the old data goes: `backups` or `HOST:PATH`. By default it is renamed.
     #[serde(default)]
-    pub old_data_to: String,
-    /// Earlier steps of the plan restore the quorum.
+    #[schemars(with = "String")]
+    pub old_data_to: OldDataPlace,
+    /// All hosts that join in this plan, if there may be several.
     #[serde(default)]
-    pub recovering: bool,
-    /// The caller expects other connections to the host's peer port.
+    pub among: Vec<String>,
+    /// What is known of the cluster, if earlier steps of this plan restore its quorum: `like`, `size`, and optionally
+    /// `voters` and `explains_old_data`.
     #[serde(default)]
-    pub dialled: bool,
+    #[schemars(with = "Option<serde_json::Map<String, serde_json::Value>>")]
+    pub recovery: Option<Recovery>,
     /// The version of the cluster supports learners.
     #[schemars(extend("x-supplied" = "cluster.has_learners"))]
     pub has_learners: bool,
@@ -40,11 +43,39 @@ pub struct MemberJoining {
     #[schemars(extend("x-supplied" = "cluster.hosts"))]
     pub member_hosts: Vec<String>,
     /// The hosts of the voters.
-    #[schemars(extend("x-supplied" = "cluster.hosts | selectattr('voter') | list"))]
+    #[schemars(extend("x-supplied" = "cluster.voters | map(attribute='host') | select | list"))]
     pub voter_hosts: Vec<String>,
     /// The hosts whose members are up.
     #[schemars(extend("x-supplied" = "cluster.hosts | selectattr('up') | list"))]
     pub running: Vec<String>,
+    /// The hosts of the members that are up, in the order of the member list.
+    #[schemars(extend("x-supplied" = "cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list"))]
+    pub peer_hosts: Vec<String>,
+    /// The peer URLs of those members.
+    #[schemars(extend("x-supplied" = "cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list"))]
+    pub peer_urls: Vec<Vec<String>>,
+}
+
+/// What a recovery tells a join, because no member can be asked while the plan is made.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Recovery {
+    /// The host whose settings the new member copies.
+    pub like: String,
+    /// The size of the database in bytes.
+    pub size: u64,
+    /// The hosts of the voters that serve before the join. If it is empty, `like` is the only one.
+    #[serde(default)]
+    pub voters: Vec<String>,
+    /// The plan of the recovery already says what happens to the old data of the hosts that join.
+    #[serde(default)]
+    pub explains_old_data: bool,
+}
+
+impl Recovery {
+    fn list_voters(&self) -> Vec<String> {
+        if self.voters.is_empty() { vec![self.like.clone()] } else { self.voters.clone() }
+    }
 }
 
 pub const KIND: ActionKind = ActionKind::fact_on_hosts::<MemberJoining>("member.joining");
@@ -66,6 +97,22 @@ pub struct Joining {
     needs_promotion: bool,
     /// How many learners the cluster accepts at a time.
     max_learners: u64,
+    /// Earlier steps of the plan restore the quorum.
+    is_recovery: bool,
+    /// The host whose settings to copy, or none if the members can be asked.
+    like: Option<String>,
+    /// The size of the database in bytes.
+    size: u64,
+    /// The hosts of the voters that serve when the member joins.
+    voter_hosts: Vec<String>,
+    /// The hosts that may send the new member its data.
+    senders: Vec<String>,
+    /// The hosts of the members whose connections to the new host are tested.
+    peer_hosts: Vec<String>,
+    /// The peer URLs of those members.
+    peer_urls: Vec<Vec<String>>,
+    /// Some of those members start only during the run, so a refused connection counts as reachable.
+    peers_may_be_down: bool,
     /// Members may already connect to the host's peer port.
     is_dialled: bool,
     /// The host runs the etcd that its package has started.
@@ -92,10 +139,8 @@ struct OldData {
     stores_data: bool,
     /// The host if its old data moves away, for the condition `disk`.
     leaving: Vec<String>,
-    /// The host in `old_data_to`, or none.
-    kept_on: Option<String>,
-    /// The directory in `old_data_to`, or none.
-    kept_in: Option<String>,
+    #[serde(flatten)]
+    place: OldDataOutputs,
     /// What happens to the old data, for `plan.warn`.
     #[serde(rename = "old_data_warnings")]
     warnings: Vec<String>,
@@ -107,6 +152,8 @@ struct Joiner<'a> {
     host: &'a str,
     has_data: bool,
     runs_unused_etcd: bool,
+    /// It has a member now, which an earlier step of the plan may remove.
+    has_member: bool,
 }
 
 impl Fact for MemberJoining {
@@ -123,16 +170,27 @@ impl Fact for MemberJoining {
         let runs_unused_etcd = runs_unused_etcd(host, observations);
         let service = observations.service(host)?;
 
-        let joiner = Joiner { host, has_data: !is_data_dir_empty(service), runs_unused_etcd };
+        // Without a member list this is a recovery, which expects connections anyway.
+        let has_member = observations.cluster().is_ok_and(|observed| observed.on_host(host).is_some());
+        let joiner = Joiner { host, has_data: !is_data_dir_empty(service), runs_unused_etcd, has_member };
         let old_data = self.place_old_data(joiner);
         let needs_promotion = self.needs_promotion(host);
         let outsiders: Vec<String> = majority.iter().flat_map(Majority::outsiders).map(|id| id.to_string()).collect();
+        let recovered_voters = self.recovery.as_ref().map(Recovery::list_voters);
 
         Ok(Joining {
             name: self.choose_name(host, &member_name(service, context)),
             role: if needs_promotion { "learner" } else { "voter" },
             needs_promotion,
             max_learners,
+            is_recovery: self.is_recovery(),
+            like: self.recovery.as_ref().map(|recovery| recovery.like.clone()),
+            size: self.size,
+            voter_hosts: recovered_voters.clone().unwrap_or_else(|| self.voter_hosts.clone()),
+            senders: recovered_voters.unwrap_or_else(|| self.peer_hosts.clone()),
+            peer_hosts: self.peer_hosts.clone(),
+            peer_urls: self.peer_urls.clone(),
+            peers_may_be_down: self.starts_other_members(),
             is_dialled: self.is_dialled(joiner),
             runs_unused_etcd,
             stops_etcd: must_stop_etcd(joiner, &old_data),
@@ -145,6 +203,15 @@ impl Fact for MemberJoining {
 }
 
 impl MemberJoining {
+    fn is_recovery(&self) -> bool {
+        self.recovery.is_some()
+    }
+
+    /// Whether other steps of the plan start members, which do not run yet while the plan is checked.
+    fn starts_other_members(&self) -> bool {
+        self.is_recovery() || !self.among.is_empty()
+    }
+
     /// The name in the host's own settings, unless it would make two members indistinguishable.
     fn choose_name(&self, host: &str, configured: &str) -> String {
         let is_taken = configured == DEFAULT_NAME || self.names_in_use.iter().any(|name| name == configured);
@@ -168,39 +235,44 @@ impl MemberJoining {
     }
 
     /// Members dial a listed host, whether it has started or not. Those of an earlier cluster still dial a host that has
-    /// its data.
+    /// its data, and so do the checks of other joins in the same plan.
     fn is_dialled(&self, joiner: Joiner<'_>) -> bool {
-        let is_listed = self.member_hosts.iter().any(|host| host == joiner.host);
-        self.dialled || is_listed || (joiner.has_data && !joiner.runs_unused_etcd)
+        let is_listed = joiner.has_member || self.member_hosts.iter().any(|host| host == joiner.host);
+        self.starts_other_members() || is_listed || (joiner.has_data && !joiner.runs_unused_etcd)
     }
 
     /// Old data would bring the old member back. A recovery also includes hosts without data, because a boot before the
     /// fence may bootstrap a cluster there.
     fn renames_data_dir(&self, joiner: Joiner<'_>) -> bool {
-        joiner.has_data || self.recovering
+        joiner.has_data || self.is_recovery()
     }
 
     fn place_old_data(&self, joiner: Joiner<'_>) -> OldData {
-        let Joiner { host, has_data, runs_unused_etcd } = joiner;
-        let mut old = OldData { renames_data_dir: self.renames_data_dir(joiner), ..OldData::default() };
+        let place = &self.old_data_to;
+        let leaves = joiner.has_data && place.takes_data_from(joiner.host);
 
-        match OldDataPlace::parse(&self.old_data_to) {
-            OldDataPlace::SameDisk => {}
-            OldDataPlace::BackupStore => old.stores_data = has_data,
-            OldDataPlace::Host { host: keeper, directory } => {
-                // Sending the data to its own host would free no space.
-                old.sends_data = has_data && keeper != host;
-                old.kept_on = Some(keeper);
-                old.kept_in = Some(directory);
-            }
+        OldData {
+            renames_data_dir: self.renames_data_dir(joiner),
+            sends_data: leaves && place.host().is_some(),
+            stores_data: leaves && place.host().is_none(),
+            leaving: if leaves { vec![joiner.host.to_owned()] } else { Vec::new() },
+            place: place.to_outputs(),
+            warnings: self.explain_old_data(joiner, leaves),
+        }
+    }
+
+    /// The warnings about the old data of the host. `leaves`: that data is copied elsewhere and then deleted.
+    fn explain_old_data(&self, joiner: Joiner<'_>, leaves: bool) -> Vec<String> {
+        let Joiner { host, has_data, runs_unused_etcd, .. } = joiner;
+        let mut warnings = Vec::new();
+        if self.recovery.as_ref().is_some_and(|recovery| recovery.explains_old_data) {
+            return warnings;
         }
 
-        let warnings = &mut old.warnings;
-        if old.sends_data || old.stores_data {
-            let destination = if old.sends_data { &self.old_data_to } else { "the backup store" };
+        if leaves {
+            let destination = self.old_data_to.describe();
             warnings.push(format!("The old data of {host} is copied to {destination} and then deleted from its host."));
-            old.leaving.push(host.to_owned());
-        } else if has_data && !runs_unused_etcd && !self.recovering {
+        } else if has_data && !runs_unused_etcd && !self.is_recovery() {
             warnings.push(format!("The old data directory on {host} is renamed, not deleted."));
         }
         if runs_unused_etcd {
@@ -208,13 +280,13 @@ impl MemberJoining {
                 "etcd on {host} is running but has no client data. It is stopped, and its data directory is renamed."
             ));
         }
-        old
+        warnings
     }
 
     /// The new member receives the leader's data, so a voter outside the majority must not lead. After a recovery, the
     /// comparison of the old members no longer applies.
     fn list_diverged_voters(&self, outsiders: &[String]) -> Vec<String> {
-        if self.recovering {
+        if self.is_recovery() {
             return Vec::new();
         }
         self.voters.iter().filter(|voter| outsiders.contains(voter)).cloned().collect()
@@ -237,7 +309,7 @@ fn must_stop_etcd(joiner: Joiner<'_>, old_data: &OldData) -> bool {
 mod tests {
     use super::*;
 
-    const EMPTY: Joiner<'_> = Joiner { host: "etcd-4", has_data: false, runs_unused_etcd: false };
+    const EMPTY: Joiner<'_> = Joiner { host: "etcd-4", has_data: false, runs_unused_etcd: false, has_member: false };
     const WITH_DATA: Joiner<'_> = Joiner { has_data: true, ..EMPTY };
     const WITH_UNUSED_ETCD: Joiner<'_> = Joiner { runs_unused_etcd: true, ..WITH_DATA };
 
@@ -246,7 +318,8 @@ mod tests {
     }
 
     fn place(old_data_to: &str, joiner: Joiner<'_>) -> OldData {
-        MemberJoining { old_data_to: old_data_to.to_owned(), ..MemberJoining::default() }.place_old_data(joiner)
+        MemberJoining { old_data_to: old_data_to.to_owned().try_into().unwrap(), ..MemberJoining::default() }
+            .place_old_data(joiner)
     }
 
     #[test]
@@ -271,20 +344,23 @@ mod tests {
         let joining = MemberJoining::default();
         assert!(!joining.is_dialled(EMPTY) && !joining.is_dialled(WITH_UNUSED_ETCD));
         assert!(joining.is_dialled(WITH_DATA));
+        assert!(joining.is_dialled(Joiner { has_member: true, ..EMPTY }));
+        assert!(MemberJoining { among: strings(&["etcd-4", "etcd-5"]), ..joining.clone() }.is_dialled(EMPTY));
         assert!(MemberJoining { member_hosts: strings(&["etcd-4"]), ..joining }.is_dialled(EMPTY));
     }
 
     #[test]
     fn a_recovery_renames_the_data_directory_even_if_it_is_empty_now() {
         assert!(place("", WITH_DATA).renames_data_dir && !place("", EMPTY).renames_data_dir);
-        assert!(MemberJoining { recovering: true, ..MemberJoining::default() }.renames_data_dir(EMPTY));
+        assert!(
+            MemberJoining { recovery: Some(Recovery::default()), ..MemberJoining::default() }.renames_data_dir(EMPTY)
+        );
     }
 
     #[test]
     fn old_data_leaves_only_if_it_exists_and_has_another_place() {
         let sent = place("etcd-1:/srv/old", WITH_DATA);
         assert!(sent.sends_data && !sent.stores_data && sent.leaving == ["etcd-4"], "{sent:?}");
-        assert_eq!((sent.kept_on.as_deref(), sent.kept_in.as_deref()), (Some("etcd-1"), Some("/srv/old")));
 
         let stored = place("backups", WITH_DATA);
         assert!(stored.stores_data && !stored.sends_data && stored.leaving == ["etcd-4"], "{stored:?}");
@@ -309,7 +385,11 @@ mod tests {
         let joining = MemberJoining { voters: strings(&["a1", "a2"]), ..MemberJoining::default() };
         let outsiders = strings(&["a2", "a3"]);
         assert_eq!(joining.list_diverged_voters(&outsiders), ["a2"]);
-        assert!(MemberJoining { recovering: true, ..joining }.list_diverged_voters(&outsiders).is_empty());
+        assert!(
+            MemberJoining { recovery: Some(Recovery::default()), ..joining }
+                .list_diverged_voters(&outsiders)
+                .is_empty()
+        );
     }
 
     #[test]

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::member_order::{ChosenOrder, MemberOrder};
-use super::old_data_place::OldDataPlace;
 use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::op::Observations;
 use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext, membership};
@@ -22,7 +22,8 @@ pub struct MemberReplacement {
     pub host: String,
     /// Where the old data of that host goes: `backups` or `HOST:PATH`. By default it is renamed.
     #[serde(default)]
-    pub old_data_to: String,
+    #[schemars(with = "String")]
+    pub old_data_to: OldDataPlace,
     /// All members.
     #[schemars(extend("x-supplied" = "cluster.members"))]
     pub members: Vec<String>,
@@ -55,8 +56,6 @@ pub struct Replacement {
     removes_first: bool,
     /// The old member is removed after the new one has joined.
     removes_last: bool,
-    /// The new member runs on the host of the old one.
-    is_same_host: bool,
     /// The removal leaves the data in place, because the join moves it to another host.
     keeps_data: bool,
     /// The command of this replacement, for hints.
@@ -145,7 +144,6 @@ impl MemberReplacement {
             configures_early: self.can_configure_early(&order),
             removes_first: !order.add_first,
             removes_last: order.add_first && self.is_still_member(),
-            is_same_host,
             keeps_data: is_same_host && self.sends_old_data(),
             command: self.format_command(old, &order, is_same_host),
             why: order.why,
@@ -167,7 +165,7 @@ impl MemberReplacement {
 
     /// The join sends the data from the data directory, so the removal must not rename that.
     fn sends_old_data(&self) -> bool {
-        matches!(OldDataPlace::parse(&self.old_data_to), OldDataPlace::Host { .. })
+        self.old_data_to.host().is_some()
     }
 
     /// Once the old member is removed, only its host still identifies it.
@@ -188,7 +186,7 @@ mod tests {
         MemberReplacement {
             member: "a3".to_owned(),
             host: host.to_owned(),
-            old_data_to: String::new(),
+            old_data_to: OldDataPlace::SameDisk,
             members: vec!["a2".to_owned(), "a3".to_owned()],
             member_hosts: vec!["etcd-2".to_owned(), "etcd-3".to_owned()],
         }
@@ -239,7 +237,9 @@ mod tests {
     #[test]
     fn the_removal_keeps_only_the_data_that_the_join_sends_away() {
         let keeps_data = |host: &str, to: &str| {
-            MemberReplacement { old_data_to: to.to_owned(), ..onto(host) }.decide(&third(), order(false)).keeps_data
+            MemberReplacement { old_data_to: to.to_owned().try_into().unwrap(), ..onto(host) }
+                .decide(&third(), order(false))
+                .keeps_data
         };
         assert!(keeps_data("etcd-3", "etcd-1:/srv/old"));
         assert!(!keeps_data("etcd-4", "etcd-1:/srv/old"));

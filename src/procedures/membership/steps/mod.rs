@@ -11,7 +11,6 @@ pub mod member_replacement;
 pub mod member_update;
 pub mod members_resizing;
 pub mod members_tell;
-mod old_data_place;
 pub mod planned_member;
 pub mod service_listen;
 pub mod service_unused;

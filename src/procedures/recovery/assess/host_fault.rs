@@ -6,7 +6,7 @@ use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::version::Version;
 use crate::host::service::{Repair, RepairAdvice, Volume};
-use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
+use crate::op::host::old_data_dirs::move_command;
 
 /// A connection to a peer port that the checks of a plan have tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl HostFault {
         let is_filled_by_corrupt_data = has_corrupt_data && volume.is_filled_by_member();
         let cause = format!("the {} disk has {}", volume.name, volume.describe());
         let cure = if is_filled_by_corrupt_data {
-            Hint::repair(format!("Move the corrupt data on {host} to the backup store with --old-data-to {TO_BACKUPS}"))
+            Hint::repair(format!("Move the corrupt data on {host} to the backup store with --old-data-to backups"))
         } else {
             RepairAdvice::for_host(host, Repair::Disk(volume)).actions.on_one_line()
         };

@@ -43,6 +43,7 @@ pub use super::assess::{Basis, HostFault};
 use super::method::Method;
 use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::observe::record::LastKnown;
 
 /// The operator's constraints on the recovery.
@@ -54,7 +55,7 @@ pub struct Goal {
     /// The number of voters that the inventory declares, or 0.
     pub declared: usize,
     /// The value of `--old-data-to`.
-    pub old_data_to: Option<String>,
+    pub old_data_to: Option<OldDataPlace>,
 }
 
 impl Goal {

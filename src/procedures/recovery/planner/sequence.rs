@@ -2,14 +2,14 @@
 
 use std::cmp::Reverse;
 
-use serde_json::{Value, json};
-
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
-use super::{Basis, GapAdvice, Goal, HostFault};
+use super::{Basis, Goal, HostFault};
 use crate::base::sort::StableSort;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::Explanation;
 use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::steps::recovery_full::{FullSequence, QuorumSource};
+use crate::step::briefing::NextStep;
 
 /// Why the cluster does not reach full strength.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,40 +174,37 @@ impl Sequence {
         !matches!(self.method, None | Some(Method::Start))
     }
 
-    /// The parameters of the runbook. The caller adds the backup, because it may have to fetch or take it first.
-    pub fn parameters(&self, goal: &Goal) -> Vec<(&'static str, Value)> {
+    /// The parameter `sequence` of the runbook `recover-full`.
+    pub fn to_parameter(&self, goal: &Goal) -> FullSequence {
         let (quorum, source) = match &self.method {
-            None => ("kept", None),
-            Some(Method::Start) => ("start", self.source.as_ref()),
-            Some(Method::Survivor(_)) => ("survivor", self.source.as_ref()),
-            Some(_) => ("backup", None),
+            None => (QuorumSource::Kept, None),
+            Some(Method::Start) => (QuorumSource::Start, self.source.clone()),
+            Some(Method::Survivor(_)) => (QuorumSource::Survivor, self.source.clone()),
+            Some(_) => (QuorumSource::Backup, None),
         };
-
         let advice = self.gaps.first().map(|gap| gap.advice(self.size, goal));
 
-        vec![
-            ("quorum", json!(quorum)),
-            ("source", json!(source)),
-            ("voters", json!(self.voters)),
-            ("overwritten", json!(self.overwritten)),
-            ("save", json!(self.save)),
-            ("unforce", json!(self.unforce)),
-            ("overrule", json!(self.overrule)),
-            ("restart", json!(self.restart)),
-            ("start", json!(self.start)),
-            ("remove", json!(self.remove)),
-            ("defragment", json!(self.will_defragment().then_some(true))),
-            ("promote", json!(self.promote)),
-            ("join", json!(self.join)),
-            ("retire", json!(self.retire)),
-            ("replace", json!(self.replace)),
-            ("departed", json!(self.departed)),
-            ("without", json!(self.without)),
-            ("spares", json!(self.spares)),
-            ("warnings", json!(self.warnings())),
-            ("advice", json!(advice.as_ref().map(GapAdvice::format_lead))),
-            ("advice_command", json!(advice.as_ref().map(|advice| advice.command.to_string()))),
-        ]
+        FullSequence {
+            quorum,
+            source,
+            voters: self.voters.clone(),
+            unforce: self.unforce.clone(),
+            save: self.save.clone(),
+            overwritten: self.overwritten.clone(),
+            overrule: self.overrule.clone(),
+            restart: self.restart.clone(),
+            start: self.start.clone(),
+            remove: self.remove.clone(),
+            defragment: self.will_defragment(),
+            promote: self.promote.clone(),
+            join: self.join.clone(),
+            retire: self.retire.clone(),
+            replace: self.replace.clone(),
+            departed: self.departed.clone(),
+            spares: self.spares.clone(),
+            warnings: self.warnings(),
+            advice: advice.map(|advice| NextStep::new(advice.format_lead(), &advice.command)),
+        }
     }
 }
 

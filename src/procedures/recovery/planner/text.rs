@@ -3,7 +3,7 @@
 use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::format_count;
-use crate::op::host::old_data_dirs::TO_BACKUPS;
+use crate::cluster::old_data_place::OldDataPlace;
 use crate::procedures::recovery::assess::text::{Explanation, list, menu_hint};
 use crate::procedures::recovery::method::Method;
 
@@ -18,7 +18,7 @@ impl Goal {
             command = command.args(["--without", host]);
         }
         if let Some(place) = &self.old_data_to {
-            command = command.args(["--old-data-to", place]);
+            command = command.arg("--old-data-to").arg(place);
         }
         command
     }
@@ -261,7 +261,7 @@ impl Gap {
             }
             Self::DiskFull(faults) if faults.iter().all(|fault| fault.is_filled_by_corrupt_data) => GapAdvice::when(
                 format!("Move the corrupt data on {} to the backup store", list_hosts(faults)),
-                Goal { dead: Vec::new(), old_data_to: Some(TO_BACKUPS.to_owned()), ..goal.clone() }.to_command(),
+                Goal { dead: Vec::new(), old_data_to: Some(OldDataPlace::BackupStore), ..goal.clone() }.to_command(),
             ),
             Self::Unhealthy(hosts) => GapAdvice::when(format!("Find the fault on {}", list(hosts)), etcdops("health")),
             Self::DiskFull(faults) | Self::Faulty(faults) => advise_repair(faults, again),

@@ -2,8 +2,6 @@
 
 use std::fmt::Display;
 
-use serde::Serialize;
-
 use super::remains::Remains;
 use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::base::hint::etcdops;
@@ -17,21 +15,6 @@ use crate::procedures::recovery::assess::text::list;
 use crate::step::StepContext;
 use crate::step::api_server::list_node_replacement_steps;
 use crate::step::briefing::{Briefing, NextStep};
-
-/// The outputs that all recoveries share.
-#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
-pub(super) struct RecoveryTexts {
-    /// The loss and the warnings as one paragraph.
-    loss: String,
-    /// The loss and the next steps as one paragraph.
-    afterwards: String,
-    #[serde(flatten)]
-    pub(super) briefing: Briefing,
-}
-
-fn format_as_sentence(step: &NextStep) -> String {
-    if step.command.is_empty() { step.text.clone() } else { format!("{}: {}.", step.text, step.command) }
-}
 
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
 pub(super) struct RecoveryBriefing<'a> {
@@ -67,25 +50,13 @@ impl<'a> RecoveryBriefing<'a> {
     }
 
     /// `result` is the sentence after a successful run.
-    pub(super) fn into_texts(self, result: String) -> RecoveryTexts {
-        let summary = self.loss.summary();
-        let loss_sentence = format!("Data loss: {}.", if summary.is_empty() { "none" } else { &summary });
-
-        let mut with_warnings = vec![loss_sentence.clone()];
-        with_warnings.extend_from_slice(&self.warnings);
-        let mut with_next_steps = vec![loss_sentence];
-        with_next_steps.extend(self.next_steps.iter().map(format_as_sentence));
-
-        RecoveryTexts {
-            loss: with_warnings.join(" "),
-            afterwards: with_next_steps.join(" "),
-            briefing: Briefing {
-                data_loss: summary,
-                warnings: self.warnings,
-                result,
-                next_steps: self.next_steps,
-                ..Briefing::default()
-            },
+    pub(super) fn finish(self, result: String) -> Briefing {
+        Briefing {
+            data_loss: self.loss.summary(),
+            warnings: self.warnings,
+            result,
+            next_steps: self.next_steps,
+            ..Briefing::default()
         }
     }
 

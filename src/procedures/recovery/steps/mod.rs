@@ -18,6 +18,7 @@ pub mod etcd_survey;
 mod forced_start;
 pub mod leases;
 pub mod members_expect;
+pub mod options;
 mod patroni;
 mod put_back_hosts;
 pub mod recovery_dead;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::briefing::RecoveryBriefing;
 use super::builders::has_tool;
-use super::leases::{self, LeasePlan, Revoke};
+use super::leases::{self, LeasePlan};
+use super::options::RecoveryOptions;
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains, to_owned_names};
 use super::restore_loss::compute_loss;
@@ -19,16 +20,17 @@ use crate::backup_list::StoredBackup;
 use crate::base::hint::etcdops;
 use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::cluster::observed::LastKnownState;
+use crate::cluster::old_data_place::{OldDataOutputs, OldDataPlace};
 use crate::cluster::version::Version;
 use crate::etcd_files::ClientData;
 use crate::etcd_files::revocation::Revocation;
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
-use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
+use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
@@ -40,22 +42,6 @@ pub struct RecoveryFromBackup {
     /// The hosts of the new cluster.
     #[schemars(extend("x-host" = true))]
     pub members: Vec<String>,
-    /// Bump the revision by this amount.
-    #[serde(default)]
-    pub bump: u64,
-    /// Without `bump`, bump the revision by 1000000000 or by twice the highest known revision, whichever is more.
-    /// Default: if writes may be lost, or if the backup has keys under `/registry/`.
-    #[serde(default)]
-    pub raise: Option<bool>,
-    /// The host to which old data moves.
-    #[serde(default)]
-    pub old_data_on: Option<String>,
-    /// The destination directory on that host.
-    #[serde(default)]
-    pub old_data_path: Option<String>,
-    /// The old data moves to the backup store instead.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub old_data_to_backups: bool,
     /// The host from whose data directory the backup was just made.
     #[serde(default)]
     pub copy_of: Option<String>,
@@ -65,10 +51,9 @@ pub struct RecoveryFromBackup {
     /// Leave out the next steps that grow the cluster and take a backup.
     #[serde(default)]
     pub followed: bool,
-    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
+    /// The operator's choices: `bump`, `raise`, `leases` and `old_data_to`.
     #[serde(default)]
-    #[schemars(with = "String")]
-    pub leases: Revoke,
+    pub options: RecoveryOptions,
     /// Upload the backup to `each` member (the default), or `once` so that the others join. `auto` chooses `once` if
     /// the cluster is down and the measured link makes that faster.
     #[serde(default)]
@@ -85,12 +70,16 @@ const KUBEADM_CA: &str = "/etc/kubernetes/pki/ca.crt";
 
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct RestoreRoles {
+    /// The hosts of the new cluster.
+    members: Vec<String>,
     /// The new members, and other hosts that could serve old data.
     stopped: Vec<String>,
     /// The members that get the backup.
     restored: Vec<String>,
     /// The other members, which join afterwards.
     joiners: Vec<String>,
+    /// For titles: ` on HOST` if the others join that host, or else empty.
+    on_first: String,
     /// The hosts outside `restored` whose data directory is renamed.
     other_data: Vec<String>,
     /// Those of them that have a separate WAL.
@@ -103,8 +92,8 @@ pub struct RestoreRoles {
     sent_away: Vec<String>,
     /// The hosts of `restored` whose old data moves to the backup store.
     stored: Vec<String>,
-    /// Where the old data of `joiners` goes: `backups`, `HOST:PATH`, or empty.
-    old_data_to: String,
+    #[serde(flatten)]
+    old_data: OldDataOutputs,
     /// The advice if a disk is too small.
     space_hint: &'static str,
     /// A host of `restored` has no fitting restore tool, so etcdops builds the data.
@@ -129,7 +118,7 @@ pub struct RestoreRoles {
     #[schemars(with = "Value")]
     revoke: Option<Revocation>,
     #[serde(flatten)]
-    texts: RecoveryTexts,
+    briefing: Briefing,
 }
 
 impl Fact for RecoveryFromBackup {
@@ -242,7 +231,7 @@ impl<'a> Restoration<'a> {
 
     fn plan_v2_keys(&mut self) {
         let restored = self.without_joiners(self.members());
-        let plan = V2Plan::new(&self.backup.manifest, &self.remains, &restored, self.wanted.leases);
+        let plan = V2Plan::new(&self.backup.manifest, &self.remains, &restored, self.wanted.options.leases);
 
         if plan.as_ref().is_some_and(|plan| plan.host.is_none()) {
             self.loss.other.push(OtherLoss::V2Data);
@@ -295,10 +284,10 @@ impl<'a> Restoration<'a> {
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
         let leased = match previewed.and_then(|host| assessment.data_dirs().on(host)) {
             Some(data_dir) => data_dir.leased.clone(),
-            None => leases::read_from_backup(observations, self.backup, self.wanted.leases, &last)?,
+            None => leases::read_from_backup(observations, self.backup, self.wanted.options.leases, &last)?,
         };
 
-        Ok(LeasePlan::new(&leased, self.wanted.leases, !self.loss.is_nothing(), &last))
+        Ok(LeasePlan::new(&leased, self.wanted.options.leases, !self.loss.is_nothing(), &last))
     }
 
     fn output(&self, observations: &Observations) -> Result<RestoreRoles, NotDone> {
@@ -327,22 +316,24 @@ impl<'a> Restoration<'a> {
         // A join moves the old data of its own host, when the cluster already serves.
         let leaving = self.leaving();
         let leaving_first = self.without_joiners(leaving.iter().copied());
-        let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving_first, self.wanted.old_data_on.as_deref());
+        let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving_first, self.old_data_place().host());
 
         let lost_authentication = briefing.lost_authentication.take();
         let result = format!("Restored {} at revision {}", self.context.cluster.name, self.revisions.after);
 
         Ok(RestoreRoles {
+            members: self.wanted.members.clone(),
             stopped: to_owned_names(self.members().chain(self.others())),
             restored: to_owned_names(self.without_joiners(self.members())),
             joiners: to_owned_names(self.joiners()),
+            on_first: self.single_upload.as_ref().map_or_default(|single| format!(" on {}", single.first)),
             other_data: to_owned_names(other_data),
             other_logs: to_owned_names(other_logs),
             leaving: to_owned_names(leaving.iter().copied()),
             builds_first: leaving_first.is_empty(),
             sent_away: to_owned_names(sent_away.iter().copied()),
             stored: to_owned_names(stored.iter().copied()),
-            old_data_to: self.format_old_data_place(),
+            old_data: self.old_data_place().to_outputs(),
             space_hint: suggest_more_space(&leaving),
             build: !all_have_tools,
             newcomers: to_owned_names(self.without_joiners(self.newcomers())),
@@ -354,7 +345,7 @@ impl<'a> Restoration<'a> {
             pause_patroni: self.v2.as_ref().is_some_and(|v2| v2.pauses_patroni),
             lost_authentication,
             revoke: lease_plan.revoke(),
-            texts: briefing.into_texts(result),
+            briefing: briefing.finish(result),
         })
     }
 
@@ -386,7 +377,7 @@ impl<'a> Restoration<'a> {
         let is_located = host.service.is_some_and(|service| service.data_dir_doubt().is_none());
         if self.is_joiner(host.name) {
             // Only a data directory that is in place can be sent.
-            let is_sent_away = self.wanted.old_data_on.is_some() && self.leaving().contains(&host.name);
+            let is_sent_away = self.old_data_place().host().is_some() && self.leaving().contains(&host.name);
             return is_located && !is_sent_away;
         }
         self.is_other(host) && !self.keeps_data_in_place(host.name) && is_located
@@ -429,32 +420,12 @@ impl<'a> Restoration<'a> {
 
     /// The members whose old data moves away. The receiving host's own old data stays next to its new data.
     fn leaving(&self) -> Vec<&str> {
-        let keeper = self.wanted.old_data_on.as_deref();
-        if keeper.is_none() && !self.wanted.old_data_to_backups {
-            return Vec::new();
-        }
-
         let with_data = self.remains.names(HostRemains::has_data);
-        self.members().filter(|host| with_data.contains(host) && Some(*host) != keeper).collect()
+        self.members().filter(|host| with_data.contains(host) && self.old_data_place().takes_data_from(host)).collect()
     }
 
-    /// The host to which old data moves.
-    fn old_data_host(&self) -> &str {
-        self.wanted.old_data_on.as_deref().unwrap_or_default()
-    }
-
-    /// The directory to which old data moves.
-    fn old_data_dir(&self) -> &str {
-        self.wanted.old_data_path.as_deref().unwrap_or_default()
-    }
-
-    /// The value of `--old-data-to`, or an empty text.
-    fn format_old_data_place(&self) -> String {
-        match &self.wanted.old_data_on {
-            Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),
-            None if self.wanted.old_data_to_backups => TO_BACKUPS.to_owned(),
-            None => String::new(),
-        }
+    fn old_data_place(&self) -> &OldDataPlace {
+        &self.wanted.options.old_data_to
     }
 
     /// Adds the warnings that apply to the backup even if they are not part of the loss.
@@ -500,10 +471,7 @@ impl<'a> Restoration<'a> {
 
         let leaving = self.leaving();
         if !leaving.is_empty() {
-            let place = match &self.wanted.old_data_on {
-                Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),
-                None => "the backup store".to_owned(),
-            };
+            let place = self.old_data_place().describe();
             let text =
                 format!("The old data of {} is copied to {place} and then deleted from its host.", list(&leaving));
             if self.single_upload.is_some() && !self.remains.is_serving {
@@ -572,12 +540,12 @@ impl<'a> Restoration<'a> {
             briefing.add_next_step("Take a backup, because the cluster ID has changed", etcdops("backup"));
         }
 
-        if !leaving.is_empty() && self.wanted.old_data_to_backups {
+        if !leaving.is_empty() && *self.old_data_place() == OldDataPlace::BackupStore {
             let text = format!("The only copy of the old data of {} is in the backup store", list(&leaving));
             briefing.add_next_step(text, etcdops("backups list"));
-        } else if !leaving.is_empty() {
-            let keeper = self.old_data_host();
-            let dir = self.old_data_dir();
+        } else if !leaving.is_empty()
+            && let OldDataPlace::Host { host: keeper, directory: dir } = self.old_data_place()
+        {
             let run = self.context.run;
             briefing.add_next_step(
                 format!(

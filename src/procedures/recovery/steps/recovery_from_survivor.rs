@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::briefing::RecoveryBriefing;
 use super::forced_start::ForcedSettings;
-use super::leases::{LeasePlan, Revoke};
+use super::leases::LeasePlan;
+use super::options::RecoveryOptions;
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains, to_owned_names};
 use super::survivor_copy::SurvivorCopy;
@@ -15,11 +16,13 @@ use super::{recovery_dead, revisions};
 use crate::base::hint::etcdops;
 use crate::cluster::host::Host;
 use crate::cluster::observed::LastKnownState;
+use crate::cluster::old_data_place::{OldDataOutputs, OldDataPlace};
 use crate::etcd_files::revocation::Revocation;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::text::{dead_args, without_args};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
+use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
@@ -32,9 +35,6 @@ pub struct RecoveryFromSurvivor {
     /// The surviving host. Default: the host with the newest data.
     #[serde(default)]
     pub survivor: Option<String>,
-    /// Add the other members again afterwards.
-    #[serde(default = "crate::step::default_true")]
-    pub grow: bool,
     /// The hosts of the rebuilt cluster. Default: those of the survivor's members.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
@@ -46,22 +46,15 @@ pub struct RecoveryFromSurvivor {
     /// Hosts that are abandoned, even if their data cannot be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// Leave out the next steps that grow the cluster and take a backup.
+    /// The command of the full recovery, if later steps of this plan grow the cluster and take a backup.
     #[serde(default)]
-    pub followed: bool,
-    /// Raise the revision if the survivor may lack writes.
+    pub part_of: Option<String>,
+    /// The command that finishes the recovery, if this run only starts the survivor.
     #[serde(default)]
-    pub raise: bool,
-    /// The command that continues afterwards, if this is the first part of a recovery.
+    pub then: Option<String>,
+    /// The operator's choices: `bump`, `raise`, `leases` and `old_data_to`.
     #[serde(default)]
-    pub then: String,
-    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
-    #[serde(default)]
-    #[schemars(with = "String")]
-    pub leases: Revoke,
-    /// The old data of the hosts that join does not stay there.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub moves_old_data: bool,
+    pub options: RecoveryOptions,
     /// The last known state of the cluster.
     #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
@@ -73,6 +66,8 @@ pub const KIND: ActionKind = ActionKind::fact::<RecoveryFromSurvivor>("recovery.
 pub struct RebuildRoles {
     /// The host from which the cluster is rebuilt.
     survivor: String,
+    /// The operator has chosen that host.
+    is_named: bool,
     /// The hosts on which etcd is stopped.
     stopped: Vec<String>,
     /// The hosts that join the survivor, in order.
@@ -107,6 +102,8 @@ pub struct RebuildRoles {
     downloads_after: Option<String>,
     /// The archive is downloaded after all members are verified.
     downloads_late: bool,
+    #[serde(flatten)]
+    old_data: OldDataOutputs,
     /// The command of this recovery, for hints.
     command: String,
     /// The settings for the start with force-new-cluster.
@@ -116,7 +113,7 @@ pub struct RebuildRoles {
     #[schemars(with = "Value")]
     revoke: Option<Revocation>,
     #[serde(flatten)]
-    texts: RecoveryTexts,
+    briefing: Briefing,
 }
 
 impl Fact for RecoveryFromSurvivor {
@@ -293,12 +290,12 @@ impl<'a> Rebuild<'a> {
     }
 
     fn joiners(&self) -> &[&'a str] {
-        if self.wanted.grow { &self.members } else { &[] }
+        if self.wanted.then.is_none() { &self.members } else { &[] }
     }
 
     /// Whether clients may have cached writes that the survivor lacks. If a restore follows, it handles the caches.
     fn has_stale_caches(&self) -> bool {
-        !self.loss.is_nothing() && self.wanted.then.is_empty()
+        !self.loss.is_nothing() && self.wanted.then.is_none()
     }
 
     fn is_kubernetes(&self) -> bool {
@@ -307,7 +304,7 @@ impl<'a> Rebuild<'a> {
     }
 
     fn raise_to(&self) -> Option<u64> {
-        if !self.wanted.raise || !self.has_stale_caches() {
+        if !self.wanted.options.allows_raise() || !self.has_stale_caches() {
             return None;
         }
         Some(revisions::raised(self.data_dir.revision_after_replay(), self.highest, self.remains, &self.wanted.known))
@@ -321,7 +318,7 @@ impl<'a> Rebuild<'a> {
             next.insert((*host).to_owned(), to_owned_names(successor));
         }
 
-        let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.leases, !self.loss.is_nothing(), last);
+        let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.options.leases, !self.loss.is_nothing(), last);
         let mut briefing = self.briefing(&leases);
         if !has_free_space {
             let name = self.survivor.name;
@@ -338,12 +335,13 @@ impl<'a> Rebuild<'a> {
         // An interrupted recovery may have raised the revision already.
         let is_raised = raise_to > 0 || self.data_dir.has_more_revisions_than_entries();
 
-        let mut texts =
-            briefing.into_texts(format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name));
-        texts.briefing.data_loss = describe_data_loss(self.loss.summary(), !self.wanted.then.is_empty());
+        let mut briefing =
+            briefing.finish(format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name));
+        briefing.data_loss = describe_data_loss(self.loss.summary(), self.wanted.then.is_some());
 
         RebuildRoles {
             survivor: self.survivor.name.to_owned(),
+            is_named: self.wanted.survivor.is_some(),
             stopped: to_owned_names(self.stopped.iter().copied()),
             joiners: to_owned_names(joiners.iter().copied()),
             next,
@@ -361,10 +359,11 @@ impl<'a> Rebuild<'a> {
             own_space: if copy.is_archive() { self.archive_size() } else { RUN_RECORDS_SIZE },
             downloads_after: downloads_after.map(str::to_owned),
             downloads_late: copy == SurvivorCopy::LateArchive,
-            command: self.format_command(),
+            old_data: self.wanted.options.old_data_to.to_outputs(),
+            command: self.wanted.part_of.clone().unwrap_or_else(|| self.format_command()),
             forced_settings: ForcedSettings::choose(wal_may_be_short, is_raised),
             revoke: leases.revoke(),
-            texts,
+            briefing,
         }
     }
 
@@ -384,7 +383,6 @@ impl<'a> Rebuild<'a> {
 
     fn briefing(&self, leases: &LeasePlan) -> RecoveryBriefing<'_> {
         let name = self.survivor.name;
-        let then = self.wanted.then.as_str();
         let mut briefing = RecoveryBriefing::new(self.context, self.remains, &self.loss);
 
         if self.loss.revisions > 0 {
@@ -400,7 +398,7 @@ impl<'a> Rebuild<'a> {
         briefing.warn_of_unfenced_hosts(dead_have_quorum, &self.wanted.without);
         leases.brief(&mut briefing);
 
-        if !then.is_empty() {
+        if let Some(then) = &self.wanted.then {
             briefing.warn("A backup and a restore of all members follow, which causes a second outage.");
             briefing.add_next_step("Finish the recovery, unless it continues below", then);
             return briefing;
@@ -415,11 +413,11 @@ impl<'a> Rebuild<'a> {
 
         let members = self.list_members();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
-        if !self.wanted.followed {
+        if self.wanted.part_of.is_none() {
             briefing.advise_growing_back(&members, self.data_dir.voters.len(), &fenced);
             briefing.add_next_step("Take a backup", etcdops("backup"));
         }
-        if !self.wanted.moves_old_data {
+        if self.wanted.options.old_data_to == OldDataPlace::SameDisk {
             briefing.advise_on_old_data(self.joiners());
         }
         briefing

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::briefing::RecoveryBriefing;
 use super::forced_start::ForcedSettings;
-use super::leases::{self, LeasePlan, Revoke};
+use super::leases::{self, LeasePlan};
+use super::options::RecoveryOptions;
 use super::patroni::LastState;
 use super::remains::{Remains, to_owned_names};
 use super::{recovery_dead, revisions};
@@ -14,6 +15,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
+use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
@@ -28,13 +30,9 @@ pub struct RecoveryFromV2Backup {
     /// The hosts to use if the backup lists none, as with `etcdctl backup`.
     #[schemars(extend("x-host" = true, "x-supplied" = "inventory.member_hosts"))]
     pub otherwise: Vec<String>,
-    /// Raise the revision if the backup has v3 data and may lack writes.
+    /// The operator's choices: `bump`, `raise`, `leases` and `old_data_to`.
     #[serde(default)]
-    pub raise: bool,
-    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
-    #[serde(default)]
-    #[schemars(with = "String")]
-    pub leases: Revoke,
+    pub options: RecoveryOptions,
     /// The last known state of the cluster.
     #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
@@ -67,7 +65,7 @@ pub struct V2RestoreRoles {
     #[schemars(with = "Value")]
     revoke: Option<Revocation>,
     #[serde(flatten)]
-    texts: RecoveryTexts,
+    briefing: Briefing,
 }
 
 impl Fact for RecoveryFromV2Backup {
@@ -101,14 +99,14 @@ impl Fact for RecoveryFromV2Backup {
 
         let assessment = remains.assess(context, &self.known);
         let last = LastState::of(&assessment, remains.is_serving, None);
-        let leased = leases::read_from_backup(observations, backup, self.leases, &last)?;
-        let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
+        let leased = leases::read_from_backup(observations, backup, self.options.leases, &last)?;
+        let lease_plan = LeasePlan::new(&leased, self.options.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
 
         // Only the v3 API has revisions. An empty store is at revision 1.
         let revision = backup.manifest.content.store_revision();
         let has_stale_caches = revision > 1 && !loss.is_nothing();
-        let raise_to = (self.raise && has_stale_caches)
+        let raise_to = (self.options.allows_raise() && has_stale_caches)
             .then(|| revisions::raised(revision, self.known.revision, &remains, &self.known));
         if has_stale_caches {
             briefing.warn_of_watchers(raise_to, remains.suggests_kubernetes());
@@ -140,7 +138,7 @@ impl Fact for RecoveryFromV2Backup {
             // The WAL of a backup may be behind its database.
             forced_settings: ForcedSettings::WITH_SNAPSHOT,
             revoke: lease_plan.revoke(),
-            texts: briefing.into_texts(format!("Restored {} with its v2 data", context.cluster.name)),
+            briefing: briefing.finish(format!("Restored {} with its v2 data", context.cluster.name)),
         })
     }
 }

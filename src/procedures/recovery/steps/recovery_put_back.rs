@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::briefing::{RecoveryBriefing, RecoveryTexts};
+use super::briefing::RecoveryBriefing;
 use super::etcd_survey::find_old_data;
-use super::leases::{LeasePlan, Revoke};
+use super::leases::LeasePlan;
+use super::options::RecoveryOptions;
 use super::patroni::LastState;
 use super::put_back_hosts::{PutBackHosts, SurveyedHost};
 use super::remains::{Remains, history, to_owned_names};
@@ -19,6 +20,7 @@ use crate::etcd_files::revocation::Revocation;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::op::{self, Observations};
 use crate::procedures::recovery::assess::{Assessment, OldData};
+use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
@@ -34,13 +36,9 @@ pub struct RecoveryPutBack {
     /// The ID of the cluster that the old data belongs to, in hex (default: the newest cluster).
     #[serde(default)]
     pub of_cluster: Option<String>,
-    /// Raise the revision if the old data lacks writes.
+    /// The operator's choices: `bump`, `raise`, `leases` and `old_data_to`.
     #[serde(default)]
-    pub raise: bool,
-    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
-    #[serde(default)]
-    #[schemars(with = "String")]
-    pub leases: Revoke,
+    pub options: RecoveryOptions,
     /// The last known state of the cluster.
     #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
@@ -84,7 +82,7 @@ pub struct PutBackRoles {
     #[schemars(with = "Value")]
     revoke: Option<Revocation>,
     #[serde(flatten)]
-    texts: RecoveryTexts,
+    briefing: Briefing,
 }
 
 impl Fact for RecoveryPutBack {
@@ -103,7 +101,7 @@ impl Fact for RecoveryPutBack {
         let roles = PutBackHosts::assign(&hosts, output.cluster_id.parse::<Id>().ok(), &joiners);
         let returned: Vec<&str> = roles.stopped.iter().copied().filter(|host| !joiners.contains(host)).collect();
 
-        let briefing = &mut output.texts.briefing;
+        let briefing = &mut output.briefing;
         let loses_data = !briefing.data_loss.is_empty();
         briefing.result = format!("Put the old data back on {}", returned.join(", "));
         briefing.add_next_step("Take a backup", etcdops("backup"));
@@ -141,10 +139,10 @@ impl RecoveryPutBack {
         let mut output = PutBackRoles { peer_url: Some(String::new()), ..PutBackRoles::default() };
         let Some(old) = found.first() else { return Ok(output) };
         output.cluster_id = old.cluster.to_string();
-        output.texts.briefing.data_loss = old.loss.summary();
+        output.briefing.data_loss = old.loss.summary();
 
         let has_stale_caches = !old.loss.is_nothing();
-        let raised = if has_stale_caches && self.raise { RaisedMember::choose(old) } else { None };
+        let raised = if has_stale_caches && self.options.allows_raise() { RaisedMember::choose(old) } else { None };
         let data_dirs = assessment.data_dirs();
         let first = match raised {
             Some(raised) => FirstVoters { hosts: vec![raised.host], leased: &raised.data.leased, term: 0 },
@@ -154,7 +152,7 @@ impl RecoveryPutBack {
         // Nothing may have recorded the writes after the data was set aside, so its locks are never trusted.
         let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty() || !first.leased.patroni.is_empty();
         let last = LastState::of(&assessment, false, None).distrusted();
-        let mut leases = LeasePlan::new(first.leased, self.leases, rewinds, &last);
+        let mut leases = LeasePlan::new(first.leased, self.options.leases, rewinds, &last);
         leases.keep_alarms();
         if !has_stale_caches && leases.is_empty() {
             return Ok(output);
@@ -181,7 +179,7 @@ impl RecoveryPutBack {
         }
 
         // The result names the hosts, which have no roles yet.
-        output.texts = briefing.into_texts(String::new());
+        output.briefing = briefing.finish(String::new());
         Ok(output)
     }
 }

@@ -76,8 +76,8 @@ impl Revisions {
         let in_logs = if remains.is_serving { 0 } else { reached.saturating_sub(lost.highest) };
 
         let ever = highest_ever(remains, known, lost.highest);
-        let raise = wanted.raise.unwrap_or(raises_by_default);
-        let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };
+        let raise = wanted.options.raise.unwrap_or(raises_by_default);
+        let bump = if wanted.options.bump == 0 && raise { default_bump(ever) } else { wanted.options.bump };
 
         // A restore raises the last entry, which a compaction may have passed.
         let after = revision.revision.max(backup.content.revision.saturating_add(bump));

@@ -1,7 +1,9 @@
 //! The action `settings.compare`.
 
 use std::collections::BTreeSet;
+use std::hash::Hash;
 
+use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
 use crate::base::humanize::and_list;
@@ -97,13 +99,10 @@ impl Fact for SettingsCompare {
 }
 
 /// Collects the hosts that have equal values, in the order of their first appearance.
-fn grouped<'h, T: PartialEq>(each: impl Iterator<Item = (&'h str, T)>) -> Vec<(T, Vec<&'h str>)> {
-    let mut groups: Vec<(T, Vec<&str>)> = Vec::new();
+fn grouped<'h, T: Hash + Eq>(each: impl Iterator<Item = (&'h str, T)>) -> IndexMap<T, Vec<&'h str>> {
+    let mut groups: IndexMap<T, Vec<&str>> = IndexMap::new();
     for (host, value) in each {
-        match groups.iter_mut().find(|(known, _)| *known == value) {
-            Some((_, hosts)) => hosts.push(host),
-            None => groups.push((value, vec![host])),
-        }
+        groups.entry(value).or_default().push(host);
     }
     groups
 }

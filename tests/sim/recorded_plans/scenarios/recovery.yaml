@@ -10,7 +10,7 @@ recover-from-backup:
   with a WAL directory:
     size: 1
     setup: [take_backup last, stop_etcd etcd-1, configure etcd-1 ETCD_WAL_DIR=/var/lib/etcd/wal]
-    with: {old_data_to_backups: true}
+    with: {options: {old_data_to: backups}}
   whose members compare their data at the start:
     setup: [take_backup last, stop_etcd etcd-1, configure etcd-1 ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true]
 
@@ -36,7 +36,7 @@ recover-from-survivor:
     size: 5
     setup: [make_dir etcd-1 /srv/old, stop_etcd etcd-2, destroy_host etcd-4, destroy_host etcd-5, stop_etcd etcd-3]
     dead: [etcd-4, etcd-5]
-    with: {survivor: etcd-1, overrule: [etcd-2, etcd-3], old_data_to: "etcd-1:/srv/old"}
+    with: {survivor: etcd-1, overrule: [etcd-2, etcd-3], options: {old_data_to: "etcd-1:/srv/old"}}
 
 recover-from-v2-backup:
   with an old leader key and a full database:
@@ -71,9 +71,13 @@ recover-put-back:
   and releases what a run has held:
     size: 1
     setup: [move_data_aside etcd-1, add_control_planes, add_clients, leave_frozen etcd-1]
-    with: {thaw: etcd-1, control_planes: etcd-1, start_clients: true}
+    with: {paused: {frozen: [etcd-1], control_planes: [etcd-1], clients: true}}
 
 recover-start:
+  after a recovery that has left nothing paused:
+    size: 1
+    setup: [stop_etcd etcd-1]
+    with: {paused: {frozen: [], control_planes: [], clients: false}}
   with a member that hangs: {setup: [stop_etcd etcd-2, stop_etcd etcd-3], with: {restart: [etcd-1]}}
   with a member that cannot be compared:
     setup: [write, stop_etcd etcd-3, write, write, advance 20, stop_etcd etcd-1, stop_etcd etcd-2]
@@ -82,38 +86,38 @@ recover-start:
 recover-full:
   with a member that hangs:
     setup: [isolate_from_peers etcd-3, advance 20]
-    with: {voters: "etcd-1,etcd-2,etcd-3", start: etcd-3, restart: etcd-3}
-  with a member that is stopped: {setup: [stop_etcd etcd-3], with: {voters: "etcd-1,etcd-2,etcd-3", start: etcd-3}}
-  with a learner: {spares: 1, setup: [add_learner etcd-4], with: {voters: "etcd-1,etcd-2,etcd-3,etcd-4", promote: etcd-4}}
-  with a member to replace: {with: {voters: "etcd-1,etcd-2,etcd-3", replace: etcd-3}}
+    with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], start: [etcd-3], restart: [etcd-3]}}
+  with a member that is stopped: {setup: [stop_etcd etcd-3], with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], start: [etcd-3]}}}
+  with a learner: {spares: 1, setup: [add_learner etcd-4], with: {sequence: {voters: [etcd-1, etcd-2, etcd-3, etcd-4], promote: [etcd-4]}}}
+  with a member to replace: {with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], replace: [etcd-3]}}}
   with a member to remove, and a defragmentation:
     setup: [destroy_host etcd-3]
     dead: [etcd-3]
-    with: {voters: "etcd-1,etcd-2", remove: etcd-3, defragment: true, advice: Add a member, advice_command: etcdops add-member HOST}
+    with: {sequence: {voters: [etcd-1, etcd-2], remove: [etcd-3], defragment: true, advice: {text: Add a member, command: etcdops add-member HOST}}}
   with force-new-cluster left on:
     spares: 1
     setup: [add_learner etcd-4, stop_etcd etcd-3]
-    with: {voters: "etcd-1,etcd-2,etcd-3", unforce: "etcd-3,etcd-4", start: etcd-3}
-  with force-new-cluster left on a voter: {with: {voters: "etcd-1,etcd-2,etcd-3", unforce: etcd-1}}
+    with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], unforce: [etcd-3, etcd-4], start: [etcd-3]}}
+  with force-new-cluster left on a voter: {with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], unforce: [etcd-1]}}}
   with a spare host that has writes of its own:
     spares: 1
     setup: [add_learner etcd-4, remove_by_hand etcd-4, stop_etcd etcd-4]
-    with: {voters: "etcd-1,etcd-2,etcd-3,etcd-4", save: etcd-4, join: etcd-4, spares: etcd-4}
+    with: {sequence: {voters: [etcd-1, etcd-2, etcd-3, etcd-4], save: [etcd-4], join: [etcd-4], spares: [etcd-4]}}
   with a member that was not compared:
     setup: [stop_etcd etcd-3]
-    with: {voters: "etcd-1,etcd-2,etcd-3", overwritten: etcd-3, start: etcd-3}
+    with: {sequence: {voters: [etcd-1, etcd-2, etcd-3], overwritten: [etcd-3], start: [etcd-3]}}
   by a start, with a member that was not compared:
     setup: [stop_etcd etcd-1, stop_etcd etcd-2, stop_etcd etcd-3]
-    with: {quorum: start, source: etcd-1, voters: "etcd-1,etcd-2,etcd-3", overwritten: etcd-3, start: "etcd-1,etcd-2,etcd-3"}
+    with: {sequence: {quorum: start, source: etcd-1, voters: [etcd-1, etcd-2, etcd-3], overwritten: [etcd-3], start: [etcd-1, etcd-2, etcd-3]}}
   by a start, with an older learner:
     spares: 1
     setup: [add_unstarted_member etcd-4, stop_etcd etcd-1, stop_etcd etcd-2, stop_etcd etcd-3]
-    with: {quorum: start, source: etcd-1, voters: "etcd-1,etcd-2,etcd-3,etcd-4", start: "etcd-1,etcd-2,etcd-3", remove: etcd-4, join: etcd-4}
+    with: {sequence: {quorum: start, source: etcd-1, voters: [etcd-1, etcd-2, etcd-3, etcd-4], start: [etcd-1, etcd-2, etcd-3], remove: [etcd-4], join: [etcd-4]}}
   of kubeadm nodes, one being gone for good:
     static_pods: true
     setup: [add_control_planes, destroy_host etcd-3]
     dead: [etcd-3]
-    with: {voters: "etcd-1,etcd-2", remove: etcd-3, departed: etcd-3}
+    with: {sequence: {voters: [etcd-1, etcd-2], remove: [etcd-3], departed: [etcd-3]}}
 
 parts/await-control-plane:
   without an API server: {with: {hosts: etcd-1, members: etcd-1}}
@@ -123,7 +127,8 @@ parts/rebuild-raised:
     size: 1
     setup: [fence etcd-1]
     with:
-      {host: etcd-1, joiners: [], member: "a1", cluster_id: "c1", name: etcd-1, peer_url: "http://etcd-1:2380", past: 9, size: 1, to: 5000, has_unapplied: true}
+      host: etcd-1
+      old: {joiners: [], member_id: a1, cluster_id: c1, name: etcd-1, peer_url: "http://etcd-1:2380", commit: 9, size: 1, raise_to: 5000, has_unapplied: true}
 
 backup-offline:
   of a member that has diverged: {setup: [corrupt etcd-3, raise_alarm etcd-2 CORRUPT], with: {host: etcd-3}}

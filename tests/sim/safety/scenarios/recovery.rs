@@ -5,6 +5,7 @@ use serde_json::json;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crate::support::complete_sequence;
 use crate::world::World;
 use etcdops::cluster::version::Version;
 
@@ -72,7 +73,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 label: "with its revision raised",
                 sizes: &[3],
                 prepare: |world, _| world.take_backup(BACKUP),
-                parameters: |_| json!({ "raise": true }),
+                parameters: |_| json!({ "options": {"raise": true} }),
                 ..DEFAULT
             },
             Variant {
@@ -104,7 +105,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.take_backup(BACKUP);
                     world.make_dir(&host(size + 1), OLD_DATA_DIR);
                 },
-                parameters: |size| json!({ "members": host_list(size), "old_data_on": host(size + 1), "old_data_path": OLD_DATA_DIR }),
+                parameters: |size| json!({ "members": host_list(size), "options": {"old_data_to": format!("{}:{OLD_DATA_DIR}", host(size + 1))} }),
                 check_end: |world| check_old_data_moved(world, &host(world.members().len() + 1)),
                 ..DEFAULT
             },
@@ -118,7 +119,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.remove_tools("etcd-1");
                     world.remove_tools("etcd-3");
                 },
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                parameters: |_| json!({ "options": {"old_data_to": format!("etcd-2:{OLD_DATA_DIR}")} }),
                 check_end: |world| check_old_data_moved(world, "etcd-2"),
                 ..DEFAULT
             },
@@ -127,7 +128,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 applies_to: |_, version| version == NEWEST,
                 prepare: |world, _| world.take_backup(BACKUP),
-                parameters: |_| json!({ "backup": BACKUP, "old_data_to_backups": true }),
+                parameters: |_| json!({ "backup": BACKUP, "options": {"old_data_to": "backups"} }),
                 check_end: |world| world.has_old_data("etcd-1").then(|| "etcd-1 still has old data".to_owned()),
                 ..DEFAULT
             },
@@ -138,7 +139,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 refused: |_, _| true,
                 refusal: "etcd-2:/srv/old does not exist",
                 prepare: |world, _| world.take_backup(BACKUP),
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                parameters: |_| json!({ "options": {"old_data_to": format!("etcd-2:{OLD_DATA_DIR}")} }),
                 ..DEFAULT
             },
             Variant {
@@ -152,7 +153,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.make_dir("etcd-2", OLD_DATA_DIR);
                     world.symlink_wal("etcd-1");
                 },
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                parameters: |_| json!({ "options": {"old_data_to": format!("etcd-2:{OLD_DATA_DIR}")} }),
                 ..DEFAULT
             },
             Variant {
@@ -362,7 +363,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 applies_to: |_, version| version < Version::new(3, 5, 0),
                 prepare: |world, _| world.take_offline_backup(BACKUP, "etcd-2"),
-                parameters: |_| json!({ "backup": BACKUP, "raise": false }),
+                parameters: |_| json!({ "backup": BACKUP, "options": {"raise": false} }),
                 ..DEFAULT
             },
         ],
@@ -374,10 +375,10 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 recovers: true,
                 prepare: |world, size| destroy_hosts(world, 2..=size),
                 parameters: |_| {
-                    json!({
-                        "quorum": "survivor", "source": "etcd-1", "voters": "etcd-1,etcd-4,etcd-5", "spares": "etcd-4,etcd-5",
-                        "departed": "etcd-2,etcd-3", "warnings": ["The spare hosts etcd-4 and etcd-5 get new members."],
-                    })
+                    json!({ "sequence": complete_sequence(json!({
+                        "quorum": "survivor", "source": "etcd-1", "voters": ["etcd-1", "etcd-4", "etcd-5"], "spares": ["etcd-4", "etcd-5"],
+                        "departed": ["etcd-2", "etcd-3"], "warnings": ["The spare hosts etcd-4 and etcd-5 get new members."],
+                    })) })
                 },
                 dead: |size| (2..=size).map(host).collect(),
                 ..DEFAULT
@@ -387,7 +388,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 spares: 1,
                 prepare: |world, _| world.raise_alarm("etcd-1", "NOSPACE"),
-                parameters: |_| json!({ "voters": "etcd-1,etcd-2,etcd-4", "join": "etcd-4", "retire": "etcd-3", "without": ["etcd-3"], "defragment": true }),
+                parameters: |_| json!({ "without": ["etcd-3"], "sequence": complete_sequence(json!({ "voters": ["etcd-1", "etcd-2", "etcd-4"], "join": ["etcd-4"], "retire": ["etcd-3"], "defragment": true })) }),
                 ..DEFAULT
             },
             Variant {
@@ -398,7 +399,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.stop_etcd("etcd-4");
                     wipe(world, 5..=5);
                 },
-                parameters: |size| json!({ "voters": host_list(size), "start": "etcd-4", "remove": "etcd-5", "join": "etcd-5" }),
+                parameters: |size| json!({ "sequence": complete_sequence(json!({ "voters": (1..=size).map(host).collect::<Vec<_>>(), "start": ["etcd-4"], "remove": ["etcd-5"], "join": ["etcd-5"] })) }),
                 ..DEFAULT
             },
             Variant {
@@ -410,10 +411,10 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.stop_etcd("etcd-2");
                 },
                 parameters: |size| {
-                    json!({
-                        "quorum": "start", "source": "etcd-1", "voters": host_list(size), "overrule": "etcd-3",
-                        "start": "etcd-1,etcd-2", "remove": "etcd-3", "join": "etcd-3",
-                    })
+                    json!({ "sequence": complete_sequence(json!({
+                        "quorum": "start", "source": "etcd-1", "voters": (1..=size).map(host).collect::<Vec<_>>(), "overrule": ["etcd-3"],
+                        "start": ["etcd-1", "etcd-2"], "remove": ["etcd-3"], "join": ["etcd-3"],
+                    })) })
                 },
                 ..DEFAULT
             },
@@ -425,7 +426,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.take_backup(BACKUP);
                     wipe(world, 1..=size);
                 },
-                parameters: |size| json!({ "quorum": "backup", "backup": BACKUP, "voters": host_list(size) }),
+                parameters: |size| json!({ "backup": BACKUP, "sequence": complete_sequence(json!({ "quorum": "backup", "voters": (1..=size).map(host).collect::<Vec<_>>() })) }),
                 ..DEFAULT
             },
         ],

@@ -4,6 +4,7 @@ use etcdops::cluster::version::Version;
 use serde_json::json;
 
 use super::{DEFAULT, Variant, destroy_hosts, host};
+use crate::support::complete_sequence;
 use crate::world::{Builder, Uplink, World};
 
 const BACKUP: &str = "2026-11-20-1200-k3f9-take";
@@ -67,7 +68,7 @@ pub(super) fn variants(name: &str) -> Vec<Variant> {
             Variant {
                 label: "with one upload, and old data for the backup store",
                 prepare: back_up_and_stop,
-                parameters: |_| json!({ "upload": "once", "backup": BACKUP, "old_data_to_backups": true }),
+                parameters: |_| json!({ "upload": "once", "backup": BACKUP, "options": {"old_data_to": "backups"} }),
                 check_end: |world| (1..=3).map(host).find(|host| world.has_old_data(host)),
                 ..ONCE
             },
@@ -77,7 +78,7 @@ pub(super) fn variants(name: &str) -> Vec<Variant> {
                     back_up_and_stop(world, size);
                     world.make_dir("etcd-2", "/srv/old");
                 },
-                parameters: |_| json!({ "upload": "once", "old_data_on": "etcd-2", "old_data_path": "/srv/old" }),
+                parameters: |_| json!({ "upload": "once", "options": {"old_data_to": "etcd-2:/srv/old"} }),
                 check_end: |world| super::recovery::check_old_data_moved(world, "etcd-2"),
                 ..ONCE
             },
@@ -98,7 +99,7 @@ pub(super) fn variants(name: &str) -> Vec<Variant> {
                     world.add_patroni_data();
                     back_up_and_stop(world, size);
                 },
-                parameters: |_| json!({ "upload": "once", "raise": true }),
+                parameters: |_| json!({ "upload": "once", "options": {"raise": true} }),
                 check_end: super::leases::check_leases_revoked,
                 ..ONCE
             },
@@ -117,7 +118,11 @@ pub(super) fn variants(name: &str) -> Vec<Variant> {
         "recover-full" => vec![Variant {
             label: "from a backup over a slow link",
             prepare: lose_all_data_far_away,
-            parameters: |_| json!({ "quorum": "backup", "backup": BACKUP, "voters": "etcd-1,etcd-2,etcd-3" }),
+            parameters: |_| {
+                let sequence =
+                    complete_sequence(json!({ "quorum": "backup", "voters": ["etcd-1", "etcd-2", "etcd-3"] }));
+                json!({ "backup": BACKUP, "sequence": sequence })
+            },
             ..ONCE
         }],
         _ => Vec::new(),

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use indexmap::IndexMap;
 use serde::Serialize;
 
 use crate::base::hint::etcdops;
@@ -85,7 +86,7 @@ struct StepEdits<'a> {
     /// The settings that are renamed or removed.
     replaced: BTreeSet<String>,
     /// Each diff with the hosts that have it.
-    diffs: Vec<(String, Vec<&'a str>)>,
+    diffs: IndexMap<String, Vec<&'a str>>,
 }
 
 impl<'a> StepEdits<'a> {
@@ -93,11 +94,7 @@ impl<'a> StepEdits<'a> {
         if edits.is_empty() {
             return;
         }
-        let diff = diff_text(edits);
-        match self.diffs.iter_mut().find(|(known, _)| *known == diff) {
-            Some((_, hosts)) => hosts.push(host),
-            None => self.diffs.push((diff, vec![host])),
-        }
+        self.diffs.entry(diff_text(edits)).or_default().push(host);
     }
 
     fn diff(&self) -> String {
@@ -157,7 +154,7 @@ impl VersionPath<'_> {
 
             let hosts = self.running.iter().filter(|(_, running)| needs_step(running));
             let hosts: Vec<String> = hosts.map(|(host, _)| host.clone()).collect();
-            let changed: BTreeSet<&str> = edits.diffs.iter().flat_map(|(_, hosts)| hosts).copied().collect();
+            let changed: BTreeSet<&str> = edits.diffs.values().flatten().copied().collect();
             let stage = Stage {
                 snapshot_on: if flush { hosts.clone() } else { Vec::new() },
                 hosts,

@@ -1,17 +1,19 @@
-title: Check that the hosts can run a cluster from backup ${{ backup.name }}
+title: Check that ${{ cluster.name }} can be restored from backup ${{ backup.name }}
 description: |
-  Checks the disks, clocks, certificates, versions, addresses and quotas of the hosts of a restore.
+  The backup must be verified, may replace the cluster's data, and must keep its authentication and v2 data. Also checks the disks, clocks,
+  certificates, versions, addresses and quotas of the hosts.
 parameters:
   backup: {type: backup, help: The backup to restore.}
-  members: {type: host, many: true, help: The hosts of the restored cluster.}
   restore: {type: object, help: The output of `recovery.from_backup`.}
-  old_data_on: {type: host, default: none, help: The host to which the old data moves.}
-  old_data_path: {type: text, default: none, help: The destination directory on that host.}
-  old_data_to_backups: {type: bool, default: false, help: The old data moves to the backup store.}
+  without: {type: text, many: true, help: The abandoned hosts.}
   defragment: {type: bool, default: false, help: "The database is defragmented, so it may exceed the quota at first."}
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
 requires:
+  - backup: {is: "${{ backup }}", verified: true, restorable: true}
+  - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
+  - authentication: {lost: "${{ restore.lost_authentication }}"}
+  - v2_data: {backup: "${{ backup }}", through: "${{ restore.v2_host }}"}
   # Space for the database, its initial growth, two WAL files of 64 MB, and the upload.
   - disk:
       of: ${{ restore.restored }}
@@ -20,9 +22,9 @@ requires:
       log: 128MiB
       own: ${{ backup.size }}
       leaving: ${{ restore.leaving }}
-      kept_on: ${{ old_data_on }}
-      kept_in: ${{ old_data_path }}
-      kept_in_backups: ${{ old_data_to_backups }}
+      kept_on: ${{ restore.kept_on }}
+      kept_in: ${{ restore.kept_in }}
+      kept_in_backups: ${{ restore.kept_in_backups }}
       hint: ${{ restore.space_hint }}
   # The members that join need no space for the upload.
   - disk:
@@ -31,26 +33,26 @@ requires:
       free: ${{ backup.size * 2 }}
       log: 128MiB
       leaving: ${{ restore.leaving }}
-      kept_on: ${{ old_data_on }}
-      kept_in: ${{ old_data_path }}
-      kept_in_backups: ${{ old_data_to_backups }}
+      kept_on: ${{ restore.kept_on }}
+      kept_in: ${{ restore.kept_in }}
+      kept_in_backups: ${{ restore.kept_in_backups }}
       hint: ${{ restore.space_hint }}
   - old_data:
       of: ${{ restore.sent_away }}
       found: ${{ facts.etcd.all }}
-      on: ${{ old_data_on or '' }}
-      folder: ${{ old_data_path }}
+      on: ${{ restore.kept_on or '' }}
+      folder: ${{ restore.kept_in }}
   # Space for the journal on each host that is stopped.
   - disk: {of: "${{ restore.stopped }}", own: 1MiB}
-  - clock: {of: "${{ members }}", within: 60s}
-  - certificates: {of: "${{ members }}"}
+  - clock: {of: "${{ restore.members }}", within: 60s}
+  - certificates: {of: "${{ restore.members }}"}
   - restorable:
       on: ${{ restore.restored }}
       version: ${{ backup.storage_version }}
       bump: ${{ restore.bump }}
       build: ${{ restore.build }}
-  - recovered_version: {on: "${{ members }}", backup: "${{ backup }}"}
-  - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', members | names) | list }}"}
+  - recovered_version: {on: "${{ restore.members }}", backup: "${{ backup }}"}
+  - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', restore.members) | list }}"}
   - configurable: {of: "${{ restore.newcomers }}", begins: "${{ restore.initial_cluster }}"}
-  - quota: {of: "${{ members }}", above: "${{ 0 if defragment else backup.size }}"}
+  - quota: {of: "${{ restore.members }}", above: "${{ 0 if defragment else backup.size }}"}
 steps: []
