@@ -7,14 +7,15 @@ description: |
 parameters:
   host: {type: host, help: The host for the new member.}
   among: {type: host, many: true, default: "${{ [] }}", help: "All hosts that join in this plan, if there may be several."}
+  former_host: {type: text, default: none, help: The host of the member that the new one replaces.}
   recovery: {type: object, default: none, help: "What is known of the cluster, if earlier steps of this plan restore its quorum."}
+  size: {type: number, default: recovery.size if recovery else cluster.db_size, help: The size of the database in bytes.}
   compacted: {type: bool, default: false, help: Earlier steps bring the database below its quota.}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
   command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
 let:
-  # While no member responds, the recovery names a host whose settings to copy, and the size of the database.
+  # While no member responds, the recovery names a host whose settings to copy.
   like: ${{ recovery.like if recovery else none }}
-  size: ${{ recovery.size if recovery else cluster.db_size }}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   # See: etcdops runbooks reference member.joining
@@ -25,6 +26,7 @@ facts:
         names_in_use: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names }}
         size: ${{ size }}
         among: ${{ among }}
+        former_host: ${{ former_host }}
         recovery: ${{ recovery }}
         old_data_to: ${{ old_data_to }}
   settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}

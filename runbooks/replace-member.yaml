@@ -68,7 +68,11 @@ steps:
   # Add the new member, wait until it has caught up, and promote it.
   - id: join
     include: join-member
-    with: {host: "${{ host }}", old_data_to: "${{ old_data_to }}", command: "${{ facts.change.command }}"}
+    with:
+      host: ${{ host }}
+      former_host: ${{ member.host }}
+      old_data_to: ${{ old_data_to }}
+      command: ${{ facts.change.command }}
 
   # If the new member was added first, remove the old member and fence its host now.
   - id: out_last

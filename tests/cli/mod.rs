@@ -5,6 +5,7 @@ mod config;
 mod create_cluster;
 mod frame;
 mod internal_names;
+mod old_data_to;
 mod overrides;
 mod oversized;
 mod runbooks;

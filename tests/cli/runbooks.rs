@@ -476,8 +476,8 @@ facts:
   full:
     do:
       recovery.full:
-        {voters: [], remove: [], promote: [], join: [], replace: [], without: [], departed: [], spares: [], old_data_to: "",
-         warnings: [From the fact., ""], advice: From the fact, advice_command: etcdops health}
+        without: []
+        sequence: {warnings: [From the fact., ""], advice: {text: From the fact, command: etcdops health}}
 briefing: facts.full
 steps:
   - {id: warn, do: {plan.warn: {text: From a step.}}}

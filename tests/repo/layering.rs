@@ -56,7 +56,7 @@ const LAYERS: [&str; 43] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 32] = [
+const PURE: [&str; 33] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -84,6 +84,7 @@ const PURE: [&str; 32] = [
     "procedures/certs/enable",
     "procedures/certs/expiry",
     "procedures/certs/inherit",
+    "procedures/certs/key_pair",
     "retired",
     "engine/registry",
     "engine/runbook",

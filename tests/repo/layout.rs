@@ -2,6 +2,7 @@
 
 use etcdops::engine::registry::{ACTIONS, CONDITIONS};
 use etcdops::engine::runbook::embedded::EMBEDDED;
+use etcdops::engine::runbook::types::Runbook;
 
 use super::sources::{self, Source};
 
@@ -64,5 +65,17 @@ fn every_test_file_is_compiled() {
         let (parent, name) = source.module.rsplit_once('/').unwrap_or(("main", &source.module));
         let parent = sources.iter().find(|source| source.module == parent).unwrap();
         assert!(parent.text.contains(&format!("mod {name};")), "tests/{} is not declared", source.module);
+    }
+}
+
+#[test]
+fn a_reviewer_reaches_the_first_step_of_a_runbook_quickly() {
+    // Each of its 14 parameters is a flag of the command.
+    for (name, text) in EMBEDDED.iter().filter(|(name, _)| *name != "restore-keys") {
+        let runbook: Runbook = serde_yaml::from_str(text).unwrap();
+        assert!(runbook.parameters.len() <= 12, "{name} has too many parameters. Pass an object instead.");
+
+        let line = text.lines().position(|line| line == "steps:").unwrap() + 1;
+        assert!(line <= 40, "the steps of {name} start in line {line}. Move its checks to a part.");
     }
 }

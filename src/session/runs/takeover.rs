@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::abandon;
 use super::adopt::{self, AdoptedRun};
-use crate::session::runs::{self, LocalRuns};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
@@ -22,6 +21,7 @@ use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
 use crate::procedures::recovery::steps::options::Paused;
 use crate::session::advice::failed_starts;
+use crate::session::runs::{self, LocalRuns};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::step::Effects;

@@ -131,7 +131,8 @@ fn members_that_join_a_killed_survivor_get_all_its_entries() {
         }
         let saw = play.with_clients(&dir, urls[0]);
         let _ = play.run(&["recover", "--force-new-cluster", "--yes"]).code(0);
-        let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
+        let around =
+            ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/next/fetch"];
         assert_in_order(&play.steps(), &around);
         assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 1, "it is alone");
         let _ = play.run(&["health"]).code(0).stdout_contains(&["3 of 3 members up"]);

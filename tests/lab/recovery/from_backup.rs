@@ -111,7 +111,8 @@ fn restore_rejects_a_corrupt_backup_and_survives_missing_tools_and_a_kill() {
     backed_up(&lab);
 
     let door = plan_of(&lab, &["recover", "--from-backup", "--bump-revision", "1000"]);
-    let run = plan_of(&lab, &["run", "recover-from-backup", "--set", "bump=1000"]);
+    let options = r#"options={"bump": 1000, "raise": null, "leases": "locks", "old_data_to": ""}"#;
+    let run = plan_of(&lab, &["run", "recover-from-backup", "--set", options]);
     assert_eq!(door, run, "the door is the runbook with its parameters");
 
     // A backup that is not what its manifest says never reaches a data directory.

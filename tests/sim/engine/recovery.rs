@@ -251,7 +251,7 @@ fn joining_hosts_need_disk_space_for_the_database_of_the_survivor() {
 
 #[test]
 fn large_offline_backup_is_fetched_after_the_joins() {
-    for (size, path) in [(8 << 20, "frozen/grow[etcd-2]/fetch"), (32 << 20, "fetch_late")] {
+    for (size, path) in [(8 << 20, "frozen/grow[etcd-2]/next/fetch"), (32 << 20, "fetch_late")] {
         let plan = from_survivor(size);
         let is_fetch = |step: &&PlannedStep| step.calls.iter().any(|call| call.action.name == "backup.fetch");
         let found: Vec<&str> = plan.steps.iter().filter(is_fetch).map(|step| step.path.as_str()).collect();
@@ -337,15 +337,15 @@ fn revision_is_raised_above_the_backups_of_every_cluster_id() {
         later.manifest.content.revision = 1_000_000_007;
         all.push(later);
     });
-    let bump = |asked: (&str, Value)| {
-        let parameters = BTreeMap::from([("backup".to_owned(), json!("own")), (asked.0.to_owned(), asked.1)]);
+    let bump = |options: Value| {
+        let parameters = BTreeMap::from([("backup".to_owned(), json!("own")), ("options".to_owned(), options)]);
         let plan = planned(&world, &cluster, "recover-from-backup", &parameters).unwrap();
         let question = warnings(&plan);
         let restore = plan.steps.iter().find(|step| step.path == "prepared/restore").unwrap();
         (restore.calls[0].action.with["bump"].clone(), question)
     };
-    assert_eq!(bump(("raise", json!(true))).0, 2_000_000_014_u64);
-    let (_, told) = bump(("bump", json!(1000)));
+    assert_eq!(bump(json!({"raise": true})).0, 2_000_000_014_u64);
+    let (_, told) = bump(json!({"bump": 1000}));
     assert!(told.contains("below the highest known revision"), "{told}");
     // The loss is counted in this cluster's own revisions.
     assert!(told.contains("(none known)"), "{told}");

@@ -57,7 +57,7 @@ fn old_data_moves_off_full_disks_before_the_restore() {
     let refusal = asked("/srv/old").refused(&world, &cluster, "etcd-2 has only 1 MiB free for /srv/old");
     assert!(refusal.hint.unwrap().to_string().contains("another host or directory"));
     asked("/srv/none").refused(&world, &cluster, "etcd-2:/srv/none does not exist");
-    asked("srv").refused(&world, &cluster, "not an absolute path");
+    asked("srv").refused(&world, &cluster, "invalid old_data_to `etcd-2:srv`");
 }
 
 #[test]

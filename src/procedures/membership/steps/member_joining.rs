@@ -25,6 +25,9 @@ pub struct MemberJoining {
     /// All hosts that join in this plan, if there may be several.
     #[serde(default)]
     pub among: Vec<String>,
+    /// The host of the member that the new one replaces.
+    #[serde(default)]
+    pub former_host: Option<String>,
     /// What is known of the cluster, if earlier steps of this plan restore its quorum: `like`, `size`, and optionally
     /// `voters` and `explains_old_data`.
     #[serde(default)]
@@ -152,8 +155,6 @@ struct Joiner<'a> {
     host: &'a str,
     has_data: bool,
     runs_unused_etcd: bool,
-    /// It has a member now, which an earlier step of the plan may remove.
-    has_member: bool,
 }
 
 impl Fact for MemberJoining {
@@ -170,9 +171,7 @@ impl Fact for MemberJoining {
         let runs_unused_etcd = runs_unused_etcd(host, observations);
         let service = observations.service(host)?;
 
-        // Without a member list this is a recovery, which expects connections anyway.
-        let has_member = observations.cluster().is_ok_and(|observed| observed.on_host(host).is_some());
-        let joiner = Joiner { host, has_data: !is_data_dir_empty(service), runs_unused_etcd, has_member };
+        let joiner = Joiner { host, has_data: !is_data_dir_empty(service), runs_unused_etcd };
         let old_data = self.place_old_data(joiner);
         let needs_promotion = self.needs_promotion(host);
         let outsiders: Vec<String> = majority.iter().flat_map(Majority::outsiders).map(|id| id.to_string()).collect();
@@ -234,10 +233,10 @@ impl MemberJoining {
         hosts.filter_map(|host| observations.service(host).ok()).map(max_learners).min().unwrap_or(1)
     }
 
-    /// Members dial a listed host, whether it has started or not. Those of an earlier cluster still dial a host that has
-    /// its data, and so do the checks of other joins in the same plan.
+    /// Whether others may connect to the peer port while it is tested. The checks of other joins in the plan do. Members
+    /// dial a listed host, whether it has started or not. Those of an earlier cluster still dial a host that has its data.
     fn is_dialled(&self, joiner: Joiner<'_>) -> bool {
-        let is_listed = joiner.has_member || self.member_hosts.iter().any(|host| host == joiner.host);
+        let is_listed = self.member_hosts.iter().chain(&self.former_host).any(|host| host == joiner.host);
         self.starts_other_members() || is_listed || (joiner.has_data && !joiner.runs_unused_etcd)
     }
 
@@ -263,7 +262,7 @@ impl MemberJoining {
 
     /// The warnings about the old data of the host. `leaves`: that data is copied elsewhere and then deleted.
     fn explain_old_data(&self, joiner: Joiner<'_>, leaves: bool) -> Vec<String> {
-        let Joiner { host, has_data, runs_unused_etcd, .. } = joiner;
+        let Joiner { host, has_data, runs_unused_etcd } = joiner;
         let mut warnings = Vec::new();
         if self.recovery.as_ref().is_some_and(|recovery| recovery.explains_old_data) {
             return warnings;
@@ -309,7 +308,7 @@ fn must_stop_etcd(joiner: Joiner<'_>, old_data: &OldData) -> bool {
 mod tests {
     use super::*;
 
-    const EMPTY: Joiner<'_> = Joiner { host: "etcd-4", has_data: false, runs_unused_etcd: false, has_member: false };
+    const EMPTY: Joiner<'_> = Joiner { host: "etcd-4", has_data: false, runs_unused_etcd: false };
     const WITH_DATA: Joiner<'_> = Joiner { has_data: true, ..EMPTY };
     const WITH_UNUSED_ETCD: Joiner<'_> = Joiner { runs_unused_etcd: true, ..WITH_DATA };
 
@@ -344,7 +343,7 @@ mod tests {
         let joining = MemberJoining::default();
         assert!(!joining.is_dialled(EMPTY) && !joining.is_dialled(WITH_UNUSED_ETCD));
         assert!(joining.is_dialled(WITH_DATA));
-        assert!(joining.is_dialled(Joiner { has_member: true, ..EMPTY }));
+        assert!(MemberJoining { former_host: Some("etcd-4".to_owned()), ..joining.clone() }.is_dialled(EMPTY));
         assert!(MemberJoining { among: strings(&["etcd-4", "etcd-5"]), ..joining.clone() }.is_dialled(EMPTY));
         assert!(MemberJoining { member_hosts: strings(&["etcd-4"]), ..joining }.is_dialled(EMPTY));
     }
