@@ -88,23 +88,21 @@ fn render_heading(title: &str, view: &View<'_>) -> String {
     bold.join("\n")
 }
 
-/// The parameters that have a value, as `name=value`. An object has one `name.field=value` for each field that is set.
+/// The parameters that have a value, as `name=value`.
 pub(super) fn format_parameters(plan: &Plan) -> Vec<String> {
-    let mut shown = Vec::new();
-    for (name, value) in plan.parameters.iter().filter(|(_, value)| !value.is_null()) {
-        let Some(fields) = value.as_object() else {
-            shown.push(format!("{name}={}", format_parameter_value(value)));
-            continue;
-        };
+    plan.parameters.iter().flat_map(|(name, value)| format_parameter(name, value)).collect()
+}
 
-        for (field, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-            let text = format_parameter_value(value);
-            if !text.is_empty() {
-                shown.push(format!("{name}.{field}={text}"));
-            }
+/// An object yields `name.field=value` for each field. Most of its lists are empty, and are left out.
+fn format_parameter(name: &str, value: &serde_json::Value) -> Vec<String> {
+    match value {
+        serde_json::Value::Null => Vec::new(),
+        serde_json::Value::Object(fields) => {
+            let filled = fields.iter().filter(|(_, value)| !format_parameter_value(value).is_empty());
+            filled.flat_map(|(field, value)| format_parameter(&format!("{name}.{field}"), value)).collect()
         }
+        _ => vec![format!("{name}={}", format_parameter_value(value))],
     }
-    shown
 }
 
 fn format_parameter_value(value: &serde_json::Value) -> String {
@@ -250,4 +248,21 @@ fn render_step_counts(plan: &Plan, view: &View<'_>) -> String {
 fn indent_lines(text: &str, by: usize) -> String {
     let lines: Vec<String> = text.lines().map(|line| format!("{}{line}", " ".repeat(by))).collect();
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::format_parameter;
+
+    #[test]
+    fn an_object_shows_its_filled_fields_without_json() {
+        let sequence =
+            json!({"source": null, "join": ["a", "b"], "remove": [], "advice": {"command": "etcdops health"}});
+        assert_eq!(
+            format_parameter("sequence", &sequence),
+            ["sequence.join=a,b", "sequence.advice.command=etcdops health"]
+        );
+    }
 }
