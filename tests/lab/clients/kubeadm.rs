@@ -337,10 +337,14 @@ fn one_of_two_nodes_survives(lab: &Lab) {
     lab.kill("etcd-2");
     let recover = ["recover", "--force-new-cluster", NODE, "--dead", "etcd-2"];
     wait_until("quorum is lost", || lab.etcdops(&[&recover[..], &["--plan"]].concat()).code == Some(0));
-    timed("recovery from the survivor", || ends(lab, &[&recover[..], &["--yes"]].concat(), 0));
+    let output = timed("recovery from the survivor", || ends(lab, &[&recover[..], &["--yes"]].concat(), 0));
     assert_eq!(lab.kubectl(NODE, &["get", "--raw", "/readyz"]), "ok");
     assert_eq!(config_maps(lab, NODE, "three"), AT_BACKUP);
-    assert!(revision(lab) > before + 900_000_000);
+
+    // A survivor of two voters has every acknowledged write, so the revision usually needs no raise.
+    let after = revision(lab);
+    assert!(after >= before, "{after} < {before}");
+    assert_eq!(after > before + 900_000_000, output.contains("The revision is raised"), "{output}");
     assert_control_plane_works(lab, &[NODE], "after-survivor");
 }
 
