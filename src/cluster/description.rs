@@ -1,5 +1,6 @@
 //! What etcd depends on at one host, apart from its data. A description holds no secrets, so it can be stored anywhere.
 
+mod cluster;
 mod compare;
 mod difference;
 mod facts;
@@ -12,6 +13,7 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub use self::cluster::{CLUSTER_FORMAT, CLUSTER_SCHEMA, ClientIdentity, ClusterDescription, Preferences};
 pub use self::compare::{compare_with_earlier, compare_with_hosts};
 pub use self::difference::{Difference, Reference, summarize};
 pub use self::facts::{Aspect, Topic, Value};
@@ -84,18 +86,29 @@ pub struct OwnCertificate {
     pub issuer: CaName,
     pub names: BTreeSet<String>,
     pub usages: BTreeSet<KeyUsage>,
+    /// The certificates in the file, without any key.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub pem: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrustedCas {
     pub path: String,
     pub cas: BTreeSet<CaName>,
+    /// Their certificates.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub pem: String,
 }
 
 impl HostDescription {
     /// A description of which nothing is known yet.
     pub fn new(at: Timestamp) -> Self {
         Self { schema: SCHEMA.to_owned(), at, ..Self::default() }
+    }
+
+    /// The value of a setting, unless it is unset, unknown or hidden.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.as_ref()?.get(name)?.value.as_deref()
     }
 
     /// A newer format may give the same keys another meaning.

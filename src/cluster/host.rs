@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub use cluster::{
-    AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles,
+    AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, FileBackups, Keep, Route, TlsFiles,
     encode_cluster_name, is_host_location,
 };
 pub use engine::Engine;

@@ -7,6 +7,7 @@ pub mod doubt;
 pub mod hooks;
 pub mod host;
 pub mod inventory;
+pub(crate) mod key_places;
 pub mod member;
 pub mod member_hosts;
 pub mod member_lookup;

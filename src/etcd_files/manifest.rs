@@ -1,5 +1,6 @@
 //! The description of a backup, kept next to it in the backup store.
 
+pub mod attachments;
 mod verified;
 
 use jiff::{SignedDuration, Timestamp};
@@ -11,6 +12,7 @@ use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
+use self::attachments::Attachments;
 pub use self::verified::{BootVerification, DigestAlgorithm, Verified};
 use super::client_data::ClientData;
 use super::origin::Origin;
@@ -277,6 +279,9 @@ pub struct Manifest {
     /// The cluster IDs that restores of this backup have created, the newest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_as: Vec<Id>,
+    /// The description of the cluster and the host files.
+    #[serde(default, skip_serializing_if = "Attachments::is_empty")]
+    pub attachments: Attachments,
     pub verified: Option<Verified>,
     /// The damage that the last check found.
     #[serde(default)]

@@ -12,6 +12,7 @@ pub mod disable_auth;
 pub mod file;
 pub mod form;
 pub mod hash_kv;
+pub mod host_files;
 pub mod judge;
 pub mod key_sample;
 pub mod key_value;

@@ -11,7 +11,9 @@ use super::v2::V2Member;
 use crate::backup_list::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::id::RunId;
+use crate::cluster::description::ClusterDescription;
 use crate::cluster::version::Version;
+use crate::etcd_files::host_files::FileListing;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{Agreement, BackupSource, Form};
@@ -29,6 +31,10 @@ pub enum BackupStoreOp {
     Check { name: String },
     /// The leased keys in the file of a backup.
     LeasedKeys(Box<StoredBackup>),
+    /// The description of the cluster in a backup, which may be an off-site copy. Fails if the backup has none.
+    ReadDescription(Box<StoredBackup>),
+    /// Decrypts the host files of such a backup, and lists those that may be put back. Fails if it has none.
+    ListHostFiles(Box<StoredBackup>),
     /// Samples the file of a backup at these revisions.
     SampleKeys { backup: Box<StoredBackup>, revisions: Vec<u64> },
     /// The free space for backups, in bytes.
@@ -183,6 +189,8 @@ impl BackupStoreOp {
                 | Self::Find { .. }
                 | Self::Check { .. }
                 | Self::LeasedKeys(_)
+                | Self::ReadDescription(_)
+                | Self::ListHostFiles(_)
                 | Self::SampleKeys { .. }
                 | Self::FreeSpace
                 | Self::CompareKeys(_)
@@ -200,6 +208,8 @@ impl BackupStoreOp {
             Self::Check { name } => format!("check backup {name}"),
             Self::SampleKeys { backup, .. } => format!("look up revisions in backup {}", backup.manifest.name),
             Self::LeasedKeys(backup) => format!("read the leased keys of backup {}", backup.manifest.name),
+            Self::ReadDescription(backup) => format!("read the description in backup {}", backup.manifest.name),
+            Self::ListHostFiles(backup) => format!("read the host files of backup {}", backup.manifest.name),
             Self::FreeSpace => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("find {name} on this machine"),
             Self::UploadRecord => "read the record of off-site copies".to_owned(),
@@ -229,6 +239,8 @@ pub enum BackupStoreResponse {
     BackupList(BackupList),
     Found(Option<Box<StoredBackup>>),
     Leased(Box<Leased>),
+    Description(Box<ClusterDescription>),
+    HostFiles(FileListing),
     KeySamples(Box<[KeySample]>),
     FreeSpace(u64),
     KeysCompared(Box<KeysCompared>),

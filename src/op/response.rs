@@ -19,7 +19,9 @@ use super::query::{Observation, StoreStates};
 use super::v2::{V2Content, V2Report};
 use crate::backup_list::off_site::{OffSiteCopies, OffSiteRecord};
 use crate::backup_list::{BackupList, StoredBackup};
+use crate::cluster::description::ClusterDescription;
 use crate::cluster::observed::Observed;
+use crate::etcd_files::host_files::FileListing;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::EntryId;
@@ -125,6 +127,8 @@ responses! {
     Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(value)) => value,
     KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(value)) => value,
     Leased: Observation::BackupStore(BackupStoreResponse::Leased(value)) => value,
+    ClusterDescription: Observation::BackupStore(BackupStoreResponse::Description(value)) => value,
+    FileListing: Observation::BackupStore(BackupStoreResponse::HostFiles(value)) => value,
     Box<[KeySample]>: Observation::BackupStore(BackupStoreResponse::KeySamples(value)) => value,
     u64: Observation::BackupStore(BackupStoreResponse::FreeSpace(value)) => value,
 }

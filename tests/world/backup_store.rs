@@ -209,6 +209,7 @@ impl State {
             salvaged: None,
             moved_from: None,
             restored_as: Vec::new(),
+            attachments: manifest::attachments::Attachments::default(),
             taken_after: Vec::new(),
             verified: None,
             encrypted: None,

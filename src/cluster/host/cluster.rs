@@ -108,6 +108,9 @@ pub struct Backups {
     pub keep: Keep,
     #[serde(default)]
     pub encrypt: Encrypt,
+    /// Set if backups include the files of the hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<FileBackups>,
     /// The off-site targets that get a copy of each backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<OffSite>,
@@ -130,6 +133,16 @@ pub struct Encrypt {
     /// The file of a private key that decrypts them.
     #[serde(default)]
     pub identity: Option<PathBuf>,
+}
+
+/// `backups.files`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileBackups {
+    /// What is not set here is taken from `backups.encrypt`.
+    pub encrypt: Encrypt,
+    /// Further absolute paths of files and directories on the hosts.
+    pub paths: Vec<String>,
 }
 
 /// A domain whose SRV records name the endpoints.

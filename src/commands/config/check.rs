@@ -22,7 +22,7 @@ use crate::host::misplaced::{Mismatch, PlacementCheck};
 use crate::host::service::{Absence, ServiceState, WrongClock};
 use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
-use crate::procedures::certs::key_places::list_local_keys;
+use crate::cluster::key_places::list_local_keys;
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::spares;
 use crate::procedures::health::verdict::is_unlisted_and_up;

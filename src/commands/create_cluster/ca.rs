@@ -2,7 +2,7 @@
 
 use super::CreateClusterArgs;
 use crate::base::hint::{Hint, etcdops};
-use crate::procedures::certs::key_places::list_local_keys;
+use crate::cluster::key_places::list_local_keys;
 use crate::session::bastion::local_pki::{NewCa, PkiPaths};
 use crate::session::input::cert_args::{read_text_file, resolve_key_location};
 use crate::session::input::confirm::confirm_yes_no;

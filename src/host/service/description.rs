@@ -59,7 +59,7 @@ impl ServiceState {
         for setting in CA_SETTINGS {
             if let Some(PemText { path, pem }) = self.read_pem_text(setting) {
                 let cas = decode_pem(&pem).iter().filter_map(|ca| CaName::of_ca(ca)).collect();
-                description.trusted.insert(setting.to_owned(), TrustedCas { path, cas });
+                description.trusted.insert(setting.to_owned(), TrustedCas { path, cas, pem });
             }
         }
         description
@@ -179,6 +179,7 @@ fn describe_certificate(PemText { path, pem }: PemText) -> Option<OwnCertificate
         issuer: CaName::of_issuer(&leaf)?,
         names: names.into_iter().collect(),
         usages: KeyUsage::list_allowed(&leaf)?,
+        pem,
     })
 }
 

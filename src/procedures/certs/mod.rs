@@ -12,7 +12,6 @@ pub mod enable;
 pub mod expiry;
 mod inherit;
 mod key_pair;
-pub(crate) mod key_places;
 pub mod listing;
 mod renewal;
 pub mod steps;

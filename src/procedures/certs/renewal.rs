@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustls::pki_types::CertificateDer;
 
 use self::signer::{Signer, issuers};
-use super::key_places::{key_candidates, list_local_keys};
+use crate::cluster::key_places::{key_candidates, list_local_keys};
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, read_private_bytes};
 use crate::base::hash::sha256_hex;
 use crate::base::join::join_all;

@@ -4,6 +4,7 @@
 
 mod cache;
 mod client;
+mod clusters;
 mod directory;
 mod errors;
 mod foreign_keys;

@@ -4,6 +4,7 @@
 //! Directories have mode 0700 and files 0600, unless a group shares the store.
 
 mod apply_wal;
+mod attachments;
 mod aws;
 mod backup_list;
 mod boot;
@@ -14,6 +15,7 @@ mod contents;
 mod copy;
 mod data_dir;
 mod derived;
+mod describe;
 mod disable_auth;
 mod encrypted;
 mod extract;
@@ -28,6 +30,7 @@ mod old_data;
 mod outside;
 mod pack;
 mod pins;
+pub mod place;
 mod preview;
 mod remove;
 mod replay;
@@ -71,6 +74,7 @@ use crate::base::draft::{self, DirDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
+use crate::etcd_files::manifest::attachments::Attachments;
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
 use crate::etcd_files::{BackupMethod, BackupSource, DigestAlgorithm, Inspected, Manifest, READER_VERSION, Verified};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, ProgressSink, THIS_MACHINE};
@@ -265,6 +269,7 @@ impl BackupStore {
             salvaged: None,
             moved_from: None,
             restored_as: Vec::new(),
+            attachments: Attachments::default(),
             taken_after: Vec::new(),
             verified: Some(Verified { at: now, run: run.cloned(), digest: Some(compared), boot: None }),
             damage: None,

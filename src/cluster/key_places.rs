@@ -6,7 +6,7 @@ use crate::cluster::host::TlsFiles;
 
 /// The usual paths of a CA key, next to its certificate. Deduplicated, because several settings may name one
 /// certificate.
-pub(super) fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String> {
+pub(crate) fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for certificate in certificates {
         let dir = certificate.rsplit_once('/').map_or("", |(dir, _)| dir);
