@@ -29,6 +29,7 @@ use std::{env, fs};
 pub use account::Account;
 pub use bastion::Bastion;
 use bastion::{entry_script, run_as_root};
+pub use forward::Forward;
 pub use logins::{LoginCounts, PASSWORD};
 pub use name_server::NameServer;
 pub use statefulset::StatefulSet;

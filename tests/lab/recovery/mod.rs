@@ -12,6 +12,7 @@ mod lost_authentication;
 mod lost_password;
 mod member_identity;
 mod read_limits;
+mod rebuild;
 mod survivor;
 mod temporary_etcd;
 mod unmounted_volume;
