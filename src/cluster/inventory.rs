@@ -29,6 +29,7 @@ mod resolve;
 mod size;
 
 pub use super::host::Discovery;
+pub use copies::parse_bucket_url;
 pub use keys::json_schema;
 pub use origin::{Origin, Origins};
 

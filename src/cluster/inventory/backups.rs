@@ -5,9 +5,10 @@ use super::keep::read_keep_rules;
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
-use crate::cluster::host::{Backups, Encrypt};
+use crate::cluster::host::{Backups, Encrypt, FileBackups};
 
 pub(super) fn read_backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
+    let is_statefulset = fields.get("kubernetes").is_some();
     let fields = reader.read_section(fields, "backups", keys::BACKUPS);
     let encrypt = reader.read_section(&fields, "encrypt", keys::ENCRYPT);
     let recipients = reader.read_key(&encrypt, "to", |reader, node| Some(read_recipients(reader, node)));
@@ -25,6 +26,15 @@ pub(super) fn read_backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>
         );
     }
 
+    let files = read_file_backups(reader, &fields, is_statefulset);
+    if let (Some(node), Some(files), None) = (fields.get("files"), &files, &recipients)
+        && files.encrypt.to.is_empty()
+        && node.value.get("to").is_none()
+    {
+        let hint = "name the keys: `encrypt: {to: age1…}` or `files: {to: age1…}`; `age-keygen -o FILE` makes one";
+        reader.refuse_key(node, "host files contain private keys, so they must be encrypted", Some(hint.into()));
+    }
+
     Backups {
         group: reader.read_key(&fields, "group", InventoryReader::parse_value),
         store: reader.read_key(&fields, "store", InventoryReader::read_local_path),
@@ -33,10 +43,47 @@ pub(super) fn read_backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>
             to: recipients.unwrap_or_default(),
             identity: reader.read_key(&encrypt, "identity", InventoryReader::read_local_path),
         },
+        files,
         copies: reader
             .read_key(&fields, "copies", |reader, node| Some(read_off_site_targets(reader, node)))
             .unwrap_or_default(),
     }
+}
+
+/// Accepts `true`, `false` or a mapping.
+fn read_file_backups<'a>(
+    reader: &InventoryReader<'a>,
+    backups: &Fields<'a>,
+    is_statefulset: bool,
+) -> Option<FileBackups> {
+    let node = backups.get("files")?;
+    if !node.value.is_object() && reader.read_boolean(node) != Some(true) {
+        return None;
+    }
+
+    if is_statefulset {
+        // A default is meant for the clusters that have hosts.
+        if !node.pointer.starts_with("/defaults/") {
+            let hint = "remove `files`, and back up the Secrets of the StatefulSet with Kubernetes";
+            reader.refuse_key(node, "a StatefulSet has no host files", Some(hint.into()));
+        }
+        return None;
+    }
+
+    reader.record_origin(backups, "files", node);
+    if !node.value.is_object() {
+        return Some(FileBackups::default());
+    }
+
+    let fields = reader.read_section(backups, "files", keys::FILES);
+    let to = reader.read_key(&fields, "to", |reader, node| Some(read_recipients(reader, node)));
+    let identity = reader.read_key(&fields, "identity", InventoryReader::read_local_path);
+    let paths = reader.read_key(&fields, "paths", |reader, node| Some(read_host_paths(reader, node)));
+    Some(FileBackups { encrypt: Encrypt { to: to.unwrap_or_default(), identity }, paths: paths.unwrap_or_default() })
+}
+
+fn read_host_paths<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {
+    reader.read_list(node).iter().filter_map(|item| reader.read_host_path(item)).collect()
 }
 
 fn read_recipients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {

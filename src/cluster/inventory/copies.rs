@@ -65,7 +65,7 @@ fn parse_server_url(text: &str) -> Result<String, AddressError> {
 }
 
 /// `s3://BUCKET/PREFIX`, without a slash at the end.
-fn parse_bucket_url(text: &str) -> Result<String, AddressError> {
+pub fn parse_bucket_url(text: &str) -> Result<String, AddressError> {
     let invalid = |message: String, hint: &str| AddressError { message, hint: Some(hint.to_owned()) };
     let form = "write s3://BUCKET or s3://BUCKET/PREFIX; the server's URL is `endpoint`";
     let path = text

@@ -202,6 +202,7 @@ pub(super) const BACKUPS: &[Key] = &[
     Key("group", Either(&[Text, Count]), "The Unix group that shares the store (default: only you can read it)."),
     Key("keep", Mapping(&[KEEP]), "Which backups are kept (default: all)."),
     Key("encrypt", Mapping(&[ENCRYPT]), "Backups are encrypted with age."),
+    Key("files", Either(&[Bool, Mapping(&[FILES])]), "Backups include the encrypted keys and settings of the hosts."),
     Key("copies", Either(&[COPY_TARGET, List(&COPY_TARGET)]), "Buckets that get a copy of each backup."),
 ];
 
@@ -216,6 +217,12 @@ pub(super) const KEEP: &[Key] = &[
 pub(super) const ENCRYPT: &[Key] = &[
     Key("to", Either(&[Text, List(&Text)]), "Public keys, or files that list some."),
     Key("identity", Text, "The file of a private key."),
+];
+
+pub(super) const FILES: &[Key] = &[
+    Key("to", Either(&[Text, List(&Text)]), "Public keys, or files that list some (default: those of `encrypt`)."),
+    Key("identity", Text, "The file of a private key (default: that of `encrypt`)."),
+    Key("paths", List(&Text), "Further files and directories on the hosts, as absolute paths."),
 ];
 
 const COPY_TARGET: Content = Either(&[Text, Mapping(&[COPY])]);

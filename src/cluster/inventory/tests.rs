@@ -498,3 +498,30 @@ fn invalid_hooks_are_reported_with_their_line_and_leave_the_cluster_usable() {
     let found = problems(&format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", cluster_with("")));
     assert!(found[0].message.contains("both at the top level"), "{found:?}");
 }
+
+#[test]
+fn host_files_need_a_recipient_and_hosts() {
+    let files = |keys: &str| {
+        let inventory = load(&cluster_with(&format!("backups: {{{keys}}}"))).unwrap();
+        inventory.clusters[0].config.backups.files.clone()
+    };
+    assert_eq!(files("files: false"), None);
+    assert_eq!(files("encrypt: {to: /keys}, files: true"), Some(crate::cluster::host::FileBackups::default()));
+    assert_eq!(files("files: {to: /keys, paths: [/etc/extra/]}").unwrap().paths, ["/etc/extra"]);
+
+    for (keys, expected) in [
+        ("files: true", "must be encrypted"),
+        ("files: {paths: [/etc/extra]}", "must be encrypted"),
+        ("files: {to: /keys, paths: [extra]}", "must be absolute"),
+        ("files: {to: /keys, paths: [/etc/../root]}", "must not contain"),
+    ] {
+        let found = problems(&cluster_with(&format!("backups: {{{keys}}}")));
+        assert!(found[0].message.contains(expected), "{keys}: {found:?}");
+    }
+
+    let statefulset = "clusters:\n  c:\n    kubernetes: {context: a, namespace: b, statefulset: c}\n";
+    let backups = "backups: {files: {to: /keys}}\n";
+    assert!(problems(&format!("{statefulset}    {backups}"))[0].message.contains("no host files"));
+    let inherited = load(&format!("defaults:\n  {backups}{statefulset}")).unwrap();
+    assert_eq!(inherited.clusters[0].config.backups.files, None);
+}
