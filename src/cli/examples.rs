@@ -24,6 +24,7 @@ Examples:
   etcdops init https://etcd-1:2379 --cacert ca.crt --cert me.crt --key me.key
   etcdops init control-1                   # read the settings over SSH
   etcdops init --statefulset apisix/etcd   # connect through kubectl
+  etcdops init --from-backup s3://backups/etcd --identity backup.key
   etcdops init --discovery-srv example.org --spare etcd-4 --yes";
 
 pub(super) const MEMBERS: &str = "\

@@ -173,10 +173,10 @@ async fn run_command(context: &Context, command: &CliCommand) -> Result<Exit, Fa
         CliCommand::Health(args) => commands::health::run(context, args).await,
         CliCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
         CliCommand::Members => commands::members::run(context).await,
-        CliCommand::Init(args) => {
-            let context = commands::init::run(context, args).await?;
-            commands::health::run(&context, &commands::health::HealthArgs::default()).await
-        }
+        CliCommand::Init(args) => match commands::init::run(context, args).await? {
+            Some(context) => commands::health::run(&context, &commands::health::HealthArgs::default()).await,
+            None => Ok(Exit::Done),
+        },
         CliCommand::Logs(args) => commands::logs::run(context, args).await,
         CliCommand::Plain(typed) => commands::plain::run(context, typed).await,
         CliCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,

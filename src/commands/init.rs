@@ -3,11 +3,14 @@
 mod ask;
 mod control_plane;
 mod defaults;
+mod from_backup;
 mod outage;
 mod reach;
 mod start;
 mod statefulset;
 mod write;
+
+use std::path::PathBuf;
 
 use self::ask::Questions;
 use self::reach::Reach;
@@ -22,6 +25,7 @@ use crate::host::service::ServiceState;
 use crate::op::ALLOW_FORWARDING_HINT;
 use crate::procedures::discovery::borrow::Borrowed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
+use crate::procedures::discovery::host_files::propose_host_files;
 use crate::procedures::discovery::hosts::{self, FoundHost};
 use crate::procedures::discovery::routes::{Routes, Survey};
 use crate::procedures::discovery::{Connect, DiscoveryError, agents, problems};
@@ -42,6 +46,12 @@ pub struct InitArgs {
     /// A client URL, or an SSH host that runs etcd (default: --endpoints or $ETCDCTL_ENDPOINTS, otherwise prompt)
     #[arg(value_name = "URL|HOST")]
     pub from: Option<String>,
+    /// Describe a lost cluster from its newest backup: a store, one backup, or an s3:// URL
+    #[arg(long, value_name = "PLACE", conflicts_with_all = ["from", "statefulset"])]
+    pub from_backup: Option<PathBuf>,
+    /// With --from-backup: issue certificates with this CA key
+    #[arg(long, value_name = "FILE", requires = "from_backup")]
+    pub ca_key: Option<String>,
     /// Add spare hosts, where etcd is installed but stopped (comma-separated)
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     pub spare: Vec<String>,
@@ -85,8 +95,16 @@ fn refused(reason: String) -> Failure {
     Failure::refused("cannot create the inventory").cause(reason)
 }
 
-/// Writes the inventory, and returns a context that selects the new cluster.
-pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure> {
+/// Writes the inventory. Returns a context that selects the new cluster, unless that cluster has yet to be restored.
+pub async fn run(context: &Context, args: &InitArgs) -> Result<Option<Context>, Failure> {
+    if let Some(place) = &args.from_backup {
+        Box::pin(from_backup::run(context, args, &place.to_string_lossy())).await?;
+        return Ok(None);
+    }
+    Box::pin(discover(context, args)).await.map(Some)
+}
+
+async fn discover(context: &Context, args: &InitArgs) -> Result<Context, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
     let inherited = place.defaults();
     if let Some(set) = &args.statefulset {
@@ -155,6 +173,9 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     }
 
     draft.freezes = agents::suggest_freezes(&found);
+    if let Some(proposal) = propose_host_files(&draft, &found) {
+        draft.comments.push(proposal);
+    }
     draft.remove_wrong_defaults(&found);
     Box::pin(defaults::remove_unused_login(context, &mut draft)).await?;
     borrowed.settle(&mut draft, &dirs::config().join("pki"));

@@ -3,7 +3,7 @@
 use super::ask::Questions;
 use super::reach::{Reach, Tried, query_cluster};
 use super::refused;
-use super::start::repeat;
+use super::start::{repeat, suggest_backup};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
@@ -79,7 +79,7 @@ fn no_members_error(host: &str) -> Failure {
     let create = Hint::when("create a new cluster", etcdops("create-cluster").arg(host)) + " [HOST...]";
     Failure::refused(format!("cannot find the members: etcd does not respond on {host}"))
         .cause(format!("Neither the data directory nor the settings on {host} list any members."))
-        .hint(Hint::when("name another member", etcdops("init").placeholder("HOST")).or(create))
+        .hint(Hint::when("name another member", etcdops("init").placeholder("HOST")).or(suggest_backup()).or(create))
 }
 
 /// States where the members come from, and what could not be checked.

@@ -127,7 +127,7 @@ pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs, defaults: &Defau
     ClusterDraft { name: cluster.name, endpoints: cluster.endpoints, discovery: cluster.discovery, tls, auth, ..base }
 }
 
-fn of_args(args: &InitArgs, defaults: &Defaults) -> ClusterDraft {
+pub(super) fn of_args(args: &InitArgs, defaults: &Defaults) -> ClusterDraft {
     // In the inventory, a relative path would start at the inventory's directory.
     let absolute = |file: &String| match std::path::absolute(file) {
         Ok(path) if !file.starts_with('~') => path.display().to_string(),
@@ -152,6 +152,10 @@ async fn ask_for_address(context: &Context, args: &InitArgs) -> Result<String, F
     })
 }
 
+pub(super) fn suggest_backup() -> Hint {
+    Hint::when("if all hosts are lost", etcdops("init").arg("--from-backup").placeholder("PLACE"))
+}
+
 fn usual_url(host: &str) -> String {
     Address { is_https: true, host: host.to_owned(), port: 2379 }.url()
 }
@@ -169,8 +173,9 @@ async fn inspect_named_host(
     context.ui.set_status(None);
     let seed = response?;
     let missing = || {
+        let retry = Hint::when("try another host, or a client URL", etcdops("init").placeholder("https://HOST:2379"));
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
-            .hint(Hint::when("try another host, or a client URL", etcdops("init").placeholder("https://HOST:2379")))
+            .hint(retry.or(suggest_backup()))
     };
     if seed.service.unit.exists { Ok(seed) } else { Err(missing()) }
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use serde_json::{Map, Value};
+
 use super::agents::FreezeSuggestion;
 use super::defaults::Defaults;
 use super::hosts::FoundHost;
 use crate::base::printable::escape_line;
 use crate::base::text::wrap_text;
-use crate::base::yaml::line::format_scalar;
+use crate::base::yaml::line::{format_inline, format_scalar};
 use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
@@ -33,6 +35,8 @@ pub(crate) struct ClusterDraft {
     pub(crate) discovery: Option<Discovery>,
     pub(crate) statefulset: Option<StatefulSet>,
     pub(crate) tls: TlsFiles,
+    /// Written as `tls.ca_key`. A location in `tls` was found, and is found again by each command.
+    pub(crate) ca_key: Option<String>,
     pub(crate) auth: AuthUser,
     /// etcd's own ports are only reached through ssh.
     pub(crate) through_ssh: bool,
@@ -45,6 +49,10 @@ pub(crate) struct ClusterDraft {
     /// For some members, one more name under which SSH may reach the host.
     pub(crate) other_names: BTreeMap<Id, String>,
     pub(crate) hosts: Vec<HostLine>,
+    /// Further keys of the cluster, which the other fields must not write too.
+    pub(crate) more_keys: Map<String, Value>,
+    /// Further keys of hosts, by their names in the inventory.
+    pub(crate) more_host_keys: BTreeMap<String, Map<String, Value>>,
     /// The host that is this machine.
     pub(crate) local: Option<LocalHost>,
     /// Limits of the written values, as comments. A failed connection is only reported, because it may work next time.
@@ -111,6 +119,9 @@ impl ClusterDraft {
         if let Some(unit) = &self.unit {
             line("service", service(unit));
         }
+        for (key, value) in &self.more_keys {
+            line(key, format_value(value));
+        }
 
         for comment in self.comment_lines() {
             let _ = writeln!(out, "    # {comment}");
@@ -147,6 +158,9 @@ impl ClusterDraft {
         if let Some(unit) = &host.unit {
             keys.push(format!("service: {}", service(unit)));
         }
+        for (key, value) in self.more_host_keys.get(&host.name).into_iter().flatten() {
+            keys.push(format!("{key}: {}", format_inline(value)));
+        }
         keys
     }
 
@@ -154,6 +168,7 @@ impl ClusterDraft {
         let TlsFiles { ca, cert, key, server_name, .. } = &self.tls;
         let files = [("ca", ca), ("cert", cert), ("key", key)].into_iter();
         let files = files.filter_map(|(name, file)| Some((name, file.as_ref()?.display().to_string())));
+        let files = files.chain(self.ca_key.clone().map(|location| ("ca_key", location)));
         files.chain(server_name.clone().map(|name| ("server_name", name))).collect()
     }
 
@@ -266,6 +281,17 @@ fn format_statefulset(set: &StatefulSet) -> String {
         .into_iter()
         .chain(names.map(|(key, name)| (key, format_scalar(name))));
     keys.map(|(key, value)| format!("\n      {key}: {value}")).collect()
+}
+
+/// A long mapping has a line for each key.
+fn format_value(value: &Value) -> String {
+    let line = format_inline(value);
+    match value.as_object() {
+        Some(keys) if line.len() > COMMENT_WIDTH => {
+            keys.iter().map(|(key, value)| format!("\n      {key}: {}", format_inline(value))).collect()
+        }
+        _ => line,
+    }
 }
 
 fn service(name: &ServiceName) -> String {

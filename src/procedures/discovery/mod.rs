@@ -1,4 +1,4 @@
-//! Discovers a cluster from one address, and drafts its inventory.
+//! Discovers a cluster from one address or from a backup, and drafts its inventory.
 //!
 //! - Commands: `init`
 
@@ -7,8 +7,10 @@ pub(crate) mod agents;
 pub(crate) mod borrow;
 pub(crate) mod defaults;
 pub(crate) mod draft;
+pub(crate) mod host_files;
 pub(crate) mod hosts;
 pub(crate) mod problems;
+pub(crate) mod rebuild;
 pub(crate) mod routes;
 mod service;
 pub(crate) mod stored;

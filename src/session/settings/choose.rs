@@ -294,6 +294,7 @@ fn no_cluster_error(process_env: &ProcessEnv) -> Failure {
         .hint(
             Hint::when("create an inventory", etcdops("init"))
                 .or("connect without one: add --endpoints https://HOST:2379")
+                .or(Hint::when("if the cluster is lost", etcdops("init").arg("--from-backup").placeholder("PLACE")))
                 .or(Hint::when("start a local test cluster", etcdops("playground up"))),
         )
 }
