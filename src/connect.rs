@@ -1,23 +1,27 @@
 //! The transport outside tests: etcd, HTTP, hosts, the backup store, and this machine.
 
+mod backups;
 mod spare_logins;
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
 use crate::base::clock;
 use crate::base::duration::Span;
 use crate::base::secret::{find_in_command, register};
 use crate::base::timeouts;
+use crate::cluster::description::Preferences;
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::cluster::version::Version;
+use crate::etcd_files::host_files::HostFiles;
 use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{
@@ -60,6 +64,11 @@ pub struct RealTransport {
     cluster: Box<ClusterConfig>,
     records: Option<PathBuf>,
     own_ca_keys: Option<PathBuf>,
+    preferences: Preferences,
+    /// Otherwise the hosts are guessed from the endpoints, and a snapshot logs in to none of them.
+    knows_hosts: bool,
+    /// The decrypted host files, by the names of their backups.
+    host_files: Mutex<BTreeMap<String, Arc<HostFiles>>>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
     /// `None`: the command works with etcd 2.
@@ -116,6 +125,9 @@ impl RealTransport {
             cluster: Box::new(cluster.clone()),
             records: None,
             own_ca_keys: None,
+            preferences: Preferences::default(),
+            knows_hosts: false,
+            host_files: Mutex::default(),
             simulation: None,
             etcd2_gate: None,
             can_skip_spares: OnceCell::new(),
@@ -145,6 +157,12 @@ impl RealTransport {
         Self { own_ca_keys: Some(directory), ..self }
     }
 
+    /// Adds what backups need to know of the inventory entry, apart from its configuration.
+    #[must_use]
+    pub(crate) fn with_inventory(self, preferences: Preferences, knows_hosts: bool) -> Self {
+        Self { preferences, knows_hosts, ..self }
+    }
+
     /// These hosts prompt only if a plan requires them, or if a member is unhealthy or has moved.
     #[must_use]
     pub(crate) fn with_spare_hosts(self, spares: Vec<String>) -> Self {
@@ -170,9 +188,9 @@ impl RealTransport {
         self.backup_store.as_ref()
     }
 
-    /// The operation with what the backup store adds to it: the archive of a restore without etcd's tools, or the decrypted file of an upload,
-    /// which exists as long as the second value.
-    fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Option<Plain>)>, CallError> {
+    /// The operation with what the backup store adds to it: the archive of a restore without etcd's tools, the content of a host
+    /// file, or the decrypted file of an upload, which exists as long as the second value.
+    async fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Option<Plain>)>, CallError> {
         let Some(backup_store) = &self.backup_store else { return Ok(None) };
         match op {
             HostOp::PutFile(put) => {
@@ -185,6 +203,7 @@ impl RealTransport {
                 let restore = tokio::task::block_in_place(|| backup_store.with_archive(restore, &build.backup))?;
                 Ok(Some((restore.into(), None)))
             }
+            HostOp::PutBackFile(put) => Ok(Some((self.add_saved_content(put).await?.into(), None))),
             _ => Ok(None),
         }
     }
@@ -249,10 +268,14 @@ impl RealTransport {
             CallTarget::BackupStore(op) => match &self.backup_store {
                 Some(backup_store) => {
                     let hosts = self.hosts.as_deref();
+                    let survey = self.start_survey(op).map(Box::new);
                     let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, timeout, watch)).await {
                         Some(done) => done,
                         None => Box::pin(backup_store.perform(op, &self.etcd, hosts, self, timeout, watch)).await,
                     };
+                    if let Some(survey) = survey.filter(|_| done.is_ok()) {
+                        Box::pin(self.describe_backup(backup_store, *survey, watch)).await;
+                    }
                     done.map(Reply::BackupStore)
                 }
                 None => {
@@ -316,11 +339,18 @@ impl RealTransport {
             return Err(failed(Fault::Unsupported, "hosts cannot be reached from here"));
         };
 
-        let sendable = self.sendable(op)?;
+        let sendable = self.sendable(op).await?;
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
-        let own_ca_keys = self.own_ca_keys.as_deref();
-        let access =
-            HostAccess { hosts, dialer: &self.dialer, host, tls: &self.cluster.tls, own_ca_keys, timeout, watch };
+        let access = HostAccess {
+            hosts,
+            dialer: &self.dialer,
+            host,
+            tls: &self.cluster.tls,
+            own_ca_keys: self.own_ca_keys.as_deref(),
+            saved_ca_key: self.read_saved_ca_key(op).await?,
+            timeout,
+            watch,
+        };
         let call = Box::pin(async {
             match Box::pin(access.perform(op, tag)).await {
                 Some(ended) => ended,

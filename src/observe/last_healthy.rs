@@ -80,6 +80,10 @@ impl LastHealthy {
         let _ = ownership::delete(&locate(records, cluster), Kind::ClusterRecord);
     }
 
+    pub fn find_description(&self, host: &str) -> Option<&HostDescription> {
+        self.hosts.get(host).map(|remembered| &remembered.description)
+    }
+
     /// Takes the descriptions of the hosts of a healthy cluster. Returns whether the file needs to be written.
     pub fn update(&mut self, hosts: &[InspectedHost<'_>], now: Timestamp) -> bool {
         let mut proven = Vec::new();

@@ -12,6 +12,7 @@ use crate::backup_list::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::id::RunId;
 use crate::cluster::description::ClusterDescription;
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::cluster::version::Version;
 use crate::etcd_files::host_files::FileListing;
 use crate::etcd_files::key_sample::KeySample;
@@ -103,6 +104,8 @@ pub struct TakeSnapshot {
     pub without_quorum: bool,
     /// The members that may serve the v2 API. The keys of the first one that does are saved too.
     pub v2_members: Vec<V2Member>,
+    /// The hosts that the backup describes.
+    pub hosts: MemberHosts,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }
@@ -120,8 +123,38 @@ pub struct Fetch {
     /// The time of the copy; `None`: unknown.
     pub taken: Option<Timestamp>,
     pub source: BackupSource,
+    /// The hosts that the backup describes. `None` for old data, which the present hosts would not describe.
+    pub hosts: Option<MemberHosts>,
     pub run: Option<RunId>,
     pub step: Option<String>,
+}
+
+/// The hosts of the members, by their names in the inventory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberHosts {
+    pub all: Vec<String>,
+    /// Those whose member has responded.
+    pub responding: Vec<String>,
+    /// The hosts that the operator has declared dead, with or without a member.
+    pub dead: Vec<String>,
+}
+
+impl MemberHosts {
+    /// `observed` is `None` if the cluster could not be queried.
+    pub fn new(observed: Option<&Observed>, dead: &[String]) -> Self {
+        let mut hosts = Self { dead: dead.to_vec(), ..Self::default() };
+        let Some(observed) = observed else { return hosts };
+
+        // An endpoint outside the member list is a spare host, or belongs to another cluster.
+        for state in observed.members.iter().filter(|state| state.member.is_some() || !observed.member_list_known) {
+            let Some(host) = &state.host else { continue };
+            hosts.all.push(host.clone());
+            if state.standing != MemberHealth::Unreachable {
+                hosts.responding.push(host.clone());
+            }
+        }
+        hosts
+    }
 }
 
 /// A request to salvage a backup from a cluster's damaged data directories.

@@ -43,11 +43,13 @@ pub mod peer_listen;
 mod peer_probe;
 pub mod peer_reach;
 pub mod probe_port;
+pub mod put_back_file;
 pub mod put_file;
 pub mod raise_revision;
 pub mod read_certificates;
 pub mod read_config;
 pub mod read_data_dir;
+pub mod read_files;
 pub mod read_journal;
 pub mod read_marker;
 pub mod read_part;
@@ -287,6 +289,7 @@ operations! {
         read_data_dir::ReadDataDir,
         read_data_dir::SampleKeys,
         read_data_dir::VerifyDataDir,
+        read_files::ReadFiles,
         read_journal::ReadJournal,
         read_marker::ReadMarker,
         read_part::ReadPart,
@@ -316,6 +319,7 @@ operations! {
         make_directories::MakeDirectories,
         move_aside::MoveAside,
         restore_files::RestoreFiles,
+        put_back_file::PutBackFile,
         put_file::PutFile,
         raise_revision::RaiseRevision,
         reboot::Reboot,

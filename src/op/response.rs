@@ -21,7 +21,7 @@ use crate::backup_list::off_site::{OffSiteCopies, OffSiteRecord};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::cluster::description::ClusterDescription;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::host_files::FileListing;
+use crate::etcd_files::host_files::{FileListing, HostFiles};
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::EntryId;
@@ -144,6 +144,7 @@ host_responses! {
     DataDir(DataDirState, in Box<DataDirState>),
     Detached(DetachedState),
     Disk(DiskState),
+    Files(HostFiles),
     Frozen(bool),
     Journal(Option<String>),
     Leftovers(LeftoversState),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::dial::Dialer;
 use super::host::Hosts;
+use crate::base::secret::Secret;
 use crate::cluster::host::TlsFiles;
 use crate::op::ProgressSink;
 
@@ -17,6 +18,8 @@ pub(crate) struct HostAccess<'a> {
     pub(crate) tls: &'a TlsFiles,
     /// The directory with the keys of the CAs that etcdops has created.
     pub(crate) own_ca_keys: Option<&'a Path>,
+    /// The CA key of this call, if it comes from the host files of a backup.
+    pub(crate) saved_ca_key: Option<Secret<Vec<u8>>>,
     pub(crate) timeout: Duration,
     pub(crate) watch: &'a dyn ProgressSink,
 }

@@ -58,6 +58,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
                 host: Some(host.to_owned()),
                 ..BackupSource::default()
             },
+            hosts: None,
             run: None,
             step: None,
         };

@@ -39,7 +39,7 @@ struct StartupProbe {
     period_seconds: u64,
 }
 
-/// etcd's container in a pod.
+/// A container in a pod.
 struct PodContainer {
     value: Value,
     json_pointer: String,
@@ -51,6 +51,10 @@ struct PodContainer {
 impl PodContainer {
     /// Finds the container whose binary is etcd.
     fn find(text: &str) -> Option<Self> {
+        Self::find_by_binary(text, "etcd")
+    }
+
+    fn find_by_binary(text: &str, binary: &str) -> Option<Self> {
         let pod: Value = serde_yaml::from_str(text).ok()?;
         let containers = pod.get("spec")?.get("containers")?.as_sequence()?;
         let found = containers.iter().enumerate().map(|(number, value)| {
@@ -60,7 +64,7 @@ impl PodContainer {
         });
         found.into_iter().find(|container| {
             let program = container.argv.first();
-            program.is_some_and(|program| file_name(&program.text) == "etcd")
+            program.is_some_and(|program| file_name(&program.text) == binary)
         })
     }
 
@@ -111,6 +115,19 @@ fn read_argv(container: &Value, container_pointer: &str, list: &str) -> Vec<Mani
 /// Whether this is the manifest of a pod that runs etcd.
 pub fn runs_etcd(text: &str) -> bool {
     PodContainer::find(text).is_some()
+}
+
+/// The host's path of the `EncryptionConfiguration`, if this is the manifest of an API server that has one.
+pub fn find_encryption_config(text: &str) -> Option<String> {
+    const FLAG: &str = "encryption-provider-config";
+
+    // The caller passes any file, and most are not worth parsing.
+    if !text.contains(FLAG) {
+        return None;
+    }
+    let container = PodContainer::find_by_binary(text, "kube-apiserver")?;
+    let flag = container.flags().into_iter().rfind(|flag| flag.key == FLAG)?;
+    container.volumes.to_container().to_host_path(flag.value)
 }
 
 /// etcd's version, from the tag of its image: `registry.k8s.io/etcd:3.6.4-0`.

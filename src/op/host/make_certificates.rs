@@ -5,7 +5,7 @@ use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MakeCertificates {
-    /// The CA's private key, as a local path or `HOST:FILE`.
+    /// The CA's private key, as a local path, `HOST:FILE`, or `backup:NAME/ENTRY` for one in the host files of a backup.
     pub ca_key: String,
     /// The CA certificate and those of the CAs above it, as PEM.
     pub ca: String,

@@ -8,7 +8,7 @@ use crate::connect::RealTransport;
 use crate::etcd_files::Agreement;
 use crate::observe::losses::UnexplainedLoss;
 use crate::observe::{Depth, observe};
-use crate::op::backup_store::TakeSnapshot;
+use crate::op::backup_store::{MemberHosts, TakeSnapshot};
 use crate::op::{BackupStoreOp, Fault};
 use crate::procedures::backup::steps::backup_take::list_v2_members;
 use crate::session::connection::calls::call_backup_store;
@@ -39,6 +39,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             agreement: find_known_disagreement(&cluster.name),
             without_quorum: false,
             v2_members: list_v2_members([member]),
+            hosts: MemberHosts::new(Some(&observed), &[]),
             run: None,
             step: None,
         };

@@ -6,7 +6,9 @@ use std::time::Instant;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::secret::{Secret, SecretSource, lookup, register};
+use crate::cluster::description::Preferences;
 use crate::cluster::host::{ClusterConfig, Credentials, Host};
+use crate::cluster::inventory::DEFAULT_KEEP_RUNS;
 use crate::connect::RealTransport;
 use crate::session::bastion::dirs;
 use crate::session::last_known::remembered::read_last_record;
@@ -28,6 +30,15 @@ fn tls_failure(error: &TlsError) -> Failure {
 
 fn attach_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
     Ok(transport.map_err(|error| tls_failure(&error))?.with_records(dirs::records()).with_ca_keys(dirs::ca_keys()))
+}
+
+fn read_preferences(settings: &Settings) -> Preferences {
+    Preferences {
+        want_members: settings.want_members,
+        want_version: settings.want_version,
+        ignored: settings.ignored.iter().map(ToString::to_string).collect(),
+        keep_runs: (settings.keep_runs != DEFAULT_KEEP_RUNS).then_some(settings.keep_runs),
+    }
 }
 
 impl Context {
@@ -58,6 +69,7 @@ impl Context {
             RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
         let transport = attach_records(transport)?
+            .with_inventory(read_preferences(settings), settings.knows_hosts)
             .with_spare_hosts(self.list_skipped_spares(&settings.cluster))
             .or_simulated(self.simulation.clone())
             .with_etcd2_gate(self.etcd2_gate.clone());

@@ -41,6 +41,8 @@ pub(super) enum Need {
     Required,
     /// The command can do without the host. Its login uses only keys, connections and passwords that are at hand.
     Optional,
+    /// Like `Optional`, and it does not wait for a touch or an approval either.
+    Quiet,
 }
 
 /// A shared handle. The default has no operator, so every question fails.
@@ -49,6 +51,8 @@ pub struct Logins {
     state: Arc<State>,
     /// The cluster whose passwords this handle uses.
     cluster: Arc<str>,
+    /// The logins that this handle starts never need the operator, not even those to jump hosts.
+    is_quiet: bool,
 }
 
 #[derive(Default)]
@@ -74,7 +78,16 @@ impl Logins {
     /// A handle with the same connections, and the passwords of this cluster.
     #[must_use]
     pub fn for_cluster(&self, cluster: &str) -> Self {
-        Self { state: Arc::clone(&self.state), cluster: cluster.into() }
+        Self { cluster: cluster.into(), ..self.clone() }
+    }
+
+    pub(super) fn without_prompts(&self) -> Self {
+        Self { is_quiet: true, ..self.clone() }
+    }
+
+    /// What this handle makes of the need for a host.
+    pub(super) fn limit_need(&self, need: Need) -> Need {
+        if self.is_quiet { Need::Quiet } else { need }
     }
 
     pub(super) fn ssh_credential(&self, user: &str) -> Credential {
@@ -164,7 +177,7 @@ impl Logins {
         stage: LoginStage,
         need: Need,
     ) -> Conversation<'a> {
-        Conversation::new(&self.state.operator, host, target, self.sudo_credential(), stage, need)
+        Conversation::new(&self.state.operator, host, target, self.sudo_credential(), stage, self.limit_need(need))
     }
 
     pub(super) fn may_retry(&self, error: &LoginError, failed_at: Instant) -> bool {

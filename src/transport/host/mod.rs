@@ -117,6 +117,16 @@ impl Hosts {
         }
     }
 
+    /// The same hosts with the same connections. A login that would need the operator fails, and can be repeated later.
+    #[must_use]
+    pub fn without_prompts(&self) -> Self {
+        Self {
+            optional: PlainMutex::new(lock(&self.optional).clone()),
+            silent_ports: self.silent_ports.clone(),
+            ..Self::new(self.cluster.clone(), &self.logins.without_prompts())
+        }
+    }
+
     /// Performs one operation on one host, without retrying. `timeout` excludes the wait for one of the host's
     /// `MAX_CONCURRENT_CALLS` slots.
     ///
@@ -183,6 +193,8 @@ impl Hosts {
                 old_data::verify_archive(&other_call, archive_path, sha256, *size).await?;
                 request.perform(op, tag).await
             }
+            // With a tag, the host would keep a copy of the private key in its records.
+            HostOp::PutBackFile(_) => request.perform(op, None).await,
             HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
             HostOp::ListOldDataDirs(op::ListOldDataDirs { read_contents: true }) => {
                 old_data_dirs::list_with_contents(&request, op).await

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::HostCall;
 use super::launcher::{Launcher, StartError};
-use super::login::{LoginError, LoginStage, Logins, Retry};
+use super::login::{LoginError, LoginStage, Logins, Need, Retry};
 use super::multiplexer::Multiplexer;
 use super::sudo::{self, Elevation, SudoMode};
 use super::wire::{RunningShell, Tty, bootstrap_command};
@@ -110,6 +110,11 @@ impl Shells {
     /// Returns the running login, a rejection that still applies, or else a new login. It runs in the background, so
     /// that a canceled call does not leave a question unanswered.
     fn log_in(self: &Arc<Self>, launcher: &Launcher, logins: &Logins, host: &str) -> SudoLogin {
+        // A quiet login may have given up where this one can prompt.
+        if logins.limit_need(launcher.need()) == Need::Required {
+            self.forget_unneeded_login();
+        }
+
         let mut state = lock(&self.state);
         if let Some(login) = &state.login {
             match login.peek() {

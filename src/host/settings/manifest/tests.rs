@@ -198,6 +198,19 @@ fn paths_are_translated_through_the_volumes() {
 }
 
 #[test]
+fn the_encryption_configuration_is_found_through_the_volumes() {
+    let manifest = "
+spec:
+  containers:
+  - command: [kube-apiserver, --encryption-provider-config=/enc/config.yaml]
+    volumeMounts: [{name: enc, mountPath: /enc}]
+  volumes: [{name: enc, hostPath: {path: /srv/keys}}]
+";
+    assert_eq!(super::find_encryption_config(manifest).as_deref(), Some("/srv/keys/config.yaml"));
+    assert_eq!(super::find_encryption_config(KUBEADM), None);
+}
+
+#[test]
 fn data_without_a_single_host_directory_is_reported() {
     for (old, new, is_lost_with_pod) in [
         ("hostPath:\n      path: /var/lib/etcd\n      type: DirectoryOrCreate", "emptyDir: {}", true),

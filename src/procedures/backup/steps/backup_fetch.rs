@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::backup_take::output;
 use crate::etcd_files::{Agreement, BackupSource, Form};
-use crate::op::backup_store::Fetch;
+use crate::op::backup_store::{Fetch, MemberHosts};
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::actions::service_stop::explain_if_not_stopped;
@@ -107,6 +107,7 @@ impl Action for BackupFetch {
                 agreement: self.agreement,
                 ..BackupSource::default()
             },
+            hosts: Some(MemberHosts::new(observed, context.dead_hosts)),
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         };

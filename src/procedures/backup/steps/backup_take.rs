@@ -1,6 +1,7 @@
 //! The action `backup.take`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest};
 use crate::findings::login::login_hint;
-use crate::op::backup_store::TakeSnapshot;
+use crate::op::backup_store::{MemberHosts, TakeSnapshot};
 use crate::op::v2::V2Member;
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
@@ -100,7 +101,22 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
 
 fn join_warnings(manifest: &Manifest) -> Option<String> {
     let warnings = alarm_warning(manifest).into_iter().chain(v2_warning(manifest));
+    let warnings = warnings.chain(describe_unsaved_files(&manifest.attachments.unsaved));
     warnings.reduce(|first, second| format!("{first} {second}"))
+}
+
+/// One sentence for each reason.
+fn describe_unsaved_files(unsaved: &BTreeMap<String, String>) -> Vec<String> {
+    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (host, reason) in unsaved {
+        by_reason.entry(reason.trim_end_matches('.')).or_default().push(host);
+    }
+
+    let mut sentences = Vec::new();
+    for (reason, hosts) in by_reason {
+        sentences.push(format!("The files of {} were not saved: {reason}.", hosts.join(", ")));
+    }
+    sentences
 }
 
 fn v2_warning(manifest: &Manifest) -> Option<String> {
@@ -124,6 +140,7 @@ impl BackupTake {
             agreement: None,
             without_quorum: false,
             v2_members: Vec::new(),
+            hosts: MemberHosts::default(),
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         }
@@ -231,10 +248,9 @@ impl Action for BackupTake {
         let host = member.host.clone();
         let mut v2_members = list_v2_members(candidates.iter().copied());
         v2_members.stable_sort_by_key(|other| other.endpoint != member.endpoint);
-        Some(call_store(
-            context,
-            TakeSnapshot { host, agreement, without_quorum, v2_members, ..self.request(context, &member.endpoint) },
-        ))
+        let hosts = MemberHosts::new(Some(observed), context.dead_hosts);
+        let request = self.request(context, &member.endpoint);
+        Some(call_store(context, TakeSnapshot { host, agreement, without_quorum, v2_members, hosts, ..request }))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -320,6 +336,16 @@ mod tests {
         assert!(again(Fault::NoResponse, "http://a:1") && again(Fault::Refused, "http://a:1"));
         assert!(!again(Fault::Auth, "http://a:1"));
         assert!(!again(Fault::DiskFull, crate::op::THIS_MACHINE) && !again(Fault::Refused, crate::op::THIS_MACHINE));
+    }
+
+    #[test]
+    fn hosts_with_one_reason_for_unsaved_files_share_a_warning() {
+        let unsaved = [("a", "timed out"), ("b", "denied"), ("c", "timed out")];
+        let unsaved = unsaved.map(|(host, reason)| (host.to_owned(), reason.to_owned()));
+        assert_eq!(
+            describe_unsaved_files(&unsaved.into()),
+            ["The files of b were not saved: denied.", "The files of a, c were not saved: timed out."]
+        );
     }
 
     #[test]

@@ -51,6 +51,7 @@ mod v2_keys;
 pub use backup_list::list;
 pub use check::note_restore;
 pub use data_dir::with_archive;
+pub(crate) use describe::{Bastion, Survey};
 pub(crate) use encrypted::Plain;
 pub use hung::{CHECK_FILE_SERVER, STORE_TIMEOUT};
 pub use jobs::list_jobs;

@@ -68,6 +68,7 @@ impl BackupStore {
                 agreement: Some(Agreement::Unknown),
                 ..BackupSource::default()
             },
+            hosts: None,
             run: data.run.clone(),
             step: None,
         };

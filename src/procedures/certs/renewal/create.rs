@@ -11,7 +11,10 @@ impl HostAccess<'_> {
     /// The certificate is written last: if it is there, the other files are, too.
     pub(super) async fn make(&self, making: &op::MakeCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
         let refused = |reason: String| self.refused("make certificates for etcd", reason);
-        let key = self.key(&making.ca_key).await?;
+        let key = match &self.saved_ca_key {
+            Some(key) => key.expose().clone(),
+            None => self.key(&making.ca_key).await?,
+        };
         let signer = Signer::new(&key, &making.ca_key, &decode_pem(&making.ca))
             .map_err(|reason| refused(format!("{}: {reason}", making.ca_key)))?;
 

@@ -121,7 +121,11 @@ impl<'a> Conversation<'a> {
     }
 
     pub(crate) fn is_optional(&self) -> bool {
-        self.need == Need::Optional
+        self.need != Need::Required
+    }
+
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.need == Need::Quiet
     }
 
     /// Fails if this login may not ask the operator.

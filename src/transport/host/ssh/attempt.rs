@@ -151,7 +151,7 @@ impl Attempt<'_, '_> {
     fn check_timers(&mut self, timers: &mut Timers) -> Result<(), AttemptError> {
         let is_waiting =
             timers.last_output.elapsed() >= STOP_CLOCK_AFTER && self.ssh.output.transcript().may_wait_for_person();
-        if is_waiting {
+        if is_waiting && !self.conversation.is_quiet() {
             self.wait_for_person(timers);
         }
 

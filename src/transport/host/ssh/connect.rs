@@ -117,7 +117,12 @@ impl Connector {
         self.progress.set_obstacle(Some(messages::blame_jump_host(&server.name, timeout)));
 
         let master = server.connect_as_jump_host(&self.logins, hosts_behind, self.timeout).await;
-        let master = master.map_err(|error| messages::blame_jump_host(&server.name, error))?;
+        let master = match master {
+            Ok(master) => master,
+            // The jump host has not failed, and a later login may prompt for it.
+            Err(error) if error.is_not_needed() => return Err(error),
+            Err(error) => return Err(messages::blame_jump_host(&server.name, error)),
+        };
         self.progress.set_obstacle(None);
         Ok(Some(JumpHost { server, master }))
     }
@@ -201,6 +206,9 @@ impl Connector {
         let mut error = match error {
             AttemptError::Abandoned => return Failure::Abandoned,
             AttemptError::Unanswered(question, reason) => messages::explain_unanswered(&question, reason, target),
+            AttemptError::TimedOut if conversation.is_quiet() && transcript.may_wait_for_person() => {
+                LoginError::not_needed()
+            }
             AttemptError::TimedOut => messages::explain_wait(&transcript)
                 .unwrap_or_else(|| LoginError::new(Fault::Timeout, messages::TIMED_OUT)),
             AttemptError::Failed if conversation.is_optional() && messages::offers_prompts(&transcript) => {

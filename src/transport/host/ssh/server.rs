@@ -96,6 +96,11 @@ impl Server {
         timeout: Duration,
     ) -> Login<Master> {
         let mut last = lock(&self.login);
+        // A quiet login may have given up where this one can prompt.
+        if logins.limit_need(self.need()) == Need::Required {
+            last.take_if(|login| login.error().is_some_and(LoginError::is_not_needed));
+        }
+
         let login = Login::reuse_or_start(last.take(), logins, |progress| {
             Connector { server: self.clone(), logins: logins.clone(), hosts_behind, timeout, progress }.connect()
         });
@@ -130,7 +135,7 @@ impl Server {
                 // A login that is already running may be an optional one.
                 self.require();
                 match self.connect(logins, &hosts_behind, timeout).await {
-                    Err(error) if error.is_not_needed() => {}
+                    Err(error) if error.is_not_needed() && logins.limit_need(self.need()) == Need::Required => {}
                     result => return result,
                 }
             }
