@@ -179,6 +179,7 @@ codes! {
         BackupMissing: "There is no verified backup.",
         BackupOld: "The newest verified backup is at least 25 hours old.",
         BackupInFuture: "A backup is dated in the future.",
+        BackupLacksFiles: "The newest backup lacks [host files](backups.md#host-files) that `backups.files` asks for.",
         BackupStoreUnavailable: "The backup store cannot be read.",
         BackupStoreNearlyFull: "The disk of the backup store has [too little space](backups.md#disk-space) for the next backups.",
         BackupAccessDenied: "The inventory's etcd user cannot take snapshots, and no backup was taken since [authentication was enabled](../guide/certificates.md#enable-authentication).",

@@ -5,9 +5,11 @@ use serde_json::json;
 use crate::backup_list::StoredBackup;
 use crate::base::duration::Span;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::sort::StableSort;
 use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
+use crate::etcd_files::Manifest;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::steps::backup_take::rank_survivors;
 use crate::procedures::jobs::Task;
@@ -25,7 +27,7 @@ use crate::session::runs::run_retention;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::can_prompt;
-use crate::ui::text::count;
+use crate::ui::text::{count, wrap};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
@@ -132,9 +134,9 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     let stored = backups::read_backup_list(&settings.cluster).unwrap_or_default().backups;
     warn_without_key(context, &stored, &transport);
     if let [only] = stored.as_slice()
-        && only.manifest.client_data().kubernetes
+        && let Some(reminder) = describe_missing_kubernetes_keys(&only.manifest)
     {
-        context.ui.info("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
+        context.ui.info(&wrap("", &reminder, context.ui.screen.stderr_width()));
     }
 
     // A later recovery computes its losses from this state.
@@ -160,6 +162,29 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
             .hint(offline_command(source.host.as_deref())));
     }
     Ok(Exit::Done)
+}
+
+/// `None`: the backup is not of Kubernetes, or has its keys.
+fn describe_missing_kubernetes_keys(manifest: &Manifest) -> Option<String> {
+    let data = manifest.client_data();
+    let files = manifest.attachments.files.as_ref();
+
+    let mut missing = Vec::new();
+    if data.kubernetes && !files.is_some_and(|files| files.has_kubernetes_keys) {
+        missing.extend(["CA", "keys"]);
+    }
+    if !data.encryption_keys.is_empty() && !files.is_some_and(|files| files.has_encryption_config) {
+        missing.push("encryption configuration");
+    }
+    if missing.is_empty() {
+        return None;
+    }
+
+    let advice = match files {
+        Some(_) => "`backups.files` did not find them on the etcd hosts, so save them separately.",
+        None => "To include them, set `backups.files` in the inventory.",
+    };
+    Some(format!("Backups lack the {} of Kubernetes. {advice}", and_list(&missing)))
 }
 
 async fn has_survivor(settings: &Settings, transport: &RealTransport) -> bool {
@@ -226,5 +251,29 @@ fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &Real
             "test the private key before a recovery needs it",
             etcdops("backups verify").arg("--identity").placeholder("FILE"),
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd_files::ClientData;
+    use crate::etcd_files::kubernetes::Encryption;
+    use crate::etcd_files::manifest::attachments::SavedFiles;
+    use crate::etcd_files::manifest::tests::sample_manifest;
+
+    #[test]
+    fn the_reminder_names_only_what_is_missing() {
+        let mut manifest = sample_manifest("b", jiff::Timestamp::UNIX_EPOCH);
+        assert_eq!(describe_missing_kubernetes_keys(&manifest), None);
+
+        let encryption_keys = vec![Encryption::of(b"k8s:enc:aescbc:v1:key1:data").unwrap()];
+        manifest.content.clients = Some(ClientData { kubernetes: true, encryption_keys, ..ClientData::default() });
+        let reminder = describe_missing_kubernetes_keys(&manifest).unwrap();
+        assert!(reminder.contains("CA, keys and encryption configuration") && reminder.contains("`backups.files`"));
+
+        let files = SavedFiles { has_kubernetes_keys: true, has_encryption_config: true, ..SavedFiles::default() };
+        manifest.attachments.files = Some(files);
+        assert_eq!(describe_missing_kubernetes_keys(&manifest), None);
     }
 }

@@ -5,6 +5,7 @@ mod add;
 mod changes;
 mod derived;
 mod get;
+mod host_files;
 mod keys;
 mod off_site;
 mod removal;
@@ -107,11 +108,14 @@ pub enum BackupsCommand {
     },
     /// Import a snapshot, database file or data directory
     Add(AddBackupArgs),
-    /// Convert a data directory backup to a snapshot backup
+    /// Convert a data directory backup to a snapshot, or unpack host files
     Extract {
-        /// Offline backup, or a data directory or its archive
-        #[arg(value_name = "BACKUP|FILE")]
-        backup: String,
+        /// Offline backup, or a data directory or its archive. With --files, any backup (default: the newest that has host files)
+        #[arg(value_name = "BACKUP|FILE", required_unless_present = "files")]
+        backup: Option<String>,
+        /// Unpack the backup's host files into DIR, which must be new or empty
+        #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath, conflicts_with = "name")]
+        files: Option<PathBuf>,
         /// Name the new backup (default: BACKUP-db)
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -204,7 +208,12 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
             let store = BackupCommands::new(context, context.settings_or_standalone().await?)?;
             store.salvage(path, wal_dir.as_deref(), name.as_deref()).await
         }
-        BackupsCommand::Extract { backup, name } => store().await?.extract(backup, name.as_deref()).await,
+        BackupsCommand::Extract { backup, files: Some(dir), .. } => {
+            Box::pin(host_files::extract(context, backup.as_deref(), dir)).await
+        }
+        BackupsCommand::Extract { backup, files: None, name } => {
+            store().await?.extract(backup.as_deref().unwrap_or_default(), name.as_deref()).await
+        }
     }
 }
 
@@ -213,12 +222,22 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 }
 
 async fn show(context: &Context, name: Option<&str>) -> Result<Exit, Failure> {
-    let backup = BackupReader::new(context, &[name]).await?.find(name)?;
+    let reader = BackupReader::new(context, &[name]).await?;
+    let backup = reader.find(name)?;
     if context.ui.is_json() {
         context.ui.json(&backup);
-    } else {
-        context.ui.data(&backups_view::render_details(&backup));
+        return Ok(Exit::Done);
     }
+
+    let mut description = None;
+    if backup.manifest.attachments.description.is_some() {
+        let store = reader.backup_store(&backup.manifest.name);
+        match Box::pin(store.read_description(&backup)).await {
+            Ok(found) => description = Some(found),
+            Err(error) => context.ui.warn(&error.to_string()),
+        }
+    }
+    context.ui.data(&backups_view::render_details(&backup, description.as_ref()));
     Ok(Exit::Done)
 }
 

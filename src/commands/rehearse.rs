@@ -4,6 +4,7 @@ mod binaries;
 mod choice;
 mod differences;
 mod drill;
+mod gaps;
 mod place;
 
 use std::path::PathBuf;
@@ -26,6 +27,7 @@ use crate::session::bastion::{dirs, signals, timer};
 use crate::session::input::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
+use crate::ui::rebuild_view;
 use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -152,6 +154,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     };
 
     let manifest = &chosen.kept.manifest;
+    let gaps = Box::pin(gaps::find(&settings.cluster, chosen)).await;
     let rehearsal = Rehearsal {
         schema: SCHEMA.to_owned(),
         cluster: settings.cluster.name.clone(),
@@ -164,6 +167,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         without_service_ms: ended.without_service_ms,
         failure: ended.failure,
         differs: differences::all(&settings.cluster, manifest, chosen.binaries.version),
+        gaps,
     };
 
     // A file may belong to any cluster, so its rehearsal says nothing about the backups of this one.
@@ -198,6 +202,9 @@ fn tell(context: &Context, rehearsal: &Rehearsal, chosen: &Rehearsed) {
     let mut lines = vec![String::new(), format!("The recovery took {}.", rehearsal.times())];
     lines.push("Differences in a real recovery:".to_owned());
     lines.extend(rehearsal.differs.iter().map(|text| wrap("  - ", text, width)));
+    if let Some(gaps) = &rehearsal.gaps {
+        lines.extend([String::new(), rebuild_view::render_gaps(ui, gaps)]);
+    }
 
     let untouched =
         if chosen.is_file() { "No other cluster was".to_owned() } else { format!("{} was not", rehearsal.cluster) };

@@ -149,6 +149,7 @@ impl Check {
             Code::BackupMissing
             | Code::BackupOld
             | Code::BackupInFuture
+            | Code::BackupLacksFiles
             | Code::BackupStoreUnavailable
             | Code::BackupStoreNearlyFull
             | Code::BackupAccessDenied

@@ -188,6 +188,7 @@ impl Code {
             | Self::BackupMissing
             | Self::BackupOld
             | Self::BackupInFuture
+            | Self::BackupLacksFiles
             | Self::BackupStoreUnavailable
             | Self::BackupStoreNearlyFull
             | Self::BackupAccessDenied

@@ -12,6 +12,7 @@ use crate::backup_list::off_site::OffSiteCopies;
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::clock::rfc3339;
 use crate::base::humanize::{format_count, format_thousands};
+use crate::cluster::description::ClusterDescription;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::v2_export::V2Summary;
 use crate::etcd_files::{BackupMethod, BootVerification, Form, Manifest};
@@ -21,6 +22,9 @@ use crate::procedures::backup::retention::BackupDecision;
 pub const LIST: &str = "etcdops/backups/v1";
 /// Names the form of `backups prune -o json`.
 const PRUNE: &str = "etcdops/prune/v1";
+
+/// Hosts that were inspected this long before a backup count as inspected with it.
+const SAME_TIME: jiff::SignedDuration = jiff::SignedDuration::from_mins(5);
 
 /// Whether the column `VERIFIED` explains its result.
 #[derive(Clone, Copy)]
@@ -159,7 +163,7 @@ pub(super) fn format_age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String
 }
 
 /// All details of one backup, one per line.
-pub fn render_details(backup: &StoredBackup) -> String {
+pub fn render_details(backup: &StoredBackup, description: Option<&ClusterDescription>) -> String {
     let manifest = &backup.manifest;
     let content = &manifest.content;
     let or_unknown = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
@@ -198,6 +202,8 @@ pub fn render_details(backup: &StoredBackup) -> String {
     ];
 
     lines.extend(members.into_iter().map(|member| ("member", member)));
+    lines.push(("description", summarize_description(manifest, description)));
+    lines.extend(describe_host_files(manifest));
     if let Some(extracted) = &manifest.extracted {
         lines.push(("extracted from", extracted.from.clone()));
         lines.push(("missing", manifest.describe_missing_parts().unwrap_or_else(|| "nothing".to_owned())));
@@ -226,6 +232,41 @@ pub fn render_details(backup: &StoredBackup) -> String {
     let lines: Vec<String> =
         lines.into_iter().map(|(name, value)| format!("{name:<16}{}", text::escape_line(&value))).collect();
     lines.join("\n")
+}
+
+fn summarize_description(manifest: &Manifest, description: Option<&ClusterDescription>) -> String {
+    let Some(description) = description else {
+        return if manifest.attachments.description.is_some() { "unreadable" } else { "none" }.to_owned();
+    };
+    let hosts: Vec<&str> = description.list_hosts_with_settings().map(|(host, _)| host).collect();
+    if hosts.is_empty() {
+        return "only the inventory entry".to_owned();
+    }
+
+    match description.find_oldest_date() {
+        Some(at) if manifest.taken.duration_since(at) > SAME_TIME => {
+            format!("{} (as of {})", hosts.join(", "), rfc3339(at))
+        }
+        _ => hosts.join(", "),
+    }
+}
+
+fn describe_host_files(manifest: &Manifest) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    match &manifest.attachments.files {
+        None => lines.push(("host files", "none".to_owned())),
+        Some(files) => {
+            let hosts = if files.hosts.is_empty() { "only local files".to_owned() } else { files.hosts.join(", ") };
+            lines.push(("host files", hosts));
+            lines.extend(files.to.iter().map(|key| ("files recipient", key.clone())));
+            lines.extend(files.absent_paths.iter().map(|path| ("files not saved", format!("{path}: no host had it"))));
+        }
+    }
+
+    for (host, reason) in &manifest.attachments.unsaved {
+        lines.push(("files not saved", format!("{host}: {reason}")));
+    }
+    lines
 }
 
 /// For an added backup, only the time of the file may be known.

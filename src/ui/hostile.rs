@@ -179,7 +179,7 @@ fn backups_and_recovery_options_escape_hostile_names() {
     for columns in [50, 300] {
         let (ui, captured) = capture_ui(columns);
         ui.data(&backups_view::render_table(&ui, [&backup], jiff::Timestamp::UNIX_EPOCH));
-        ui.data(&backups_view::render_details(&backup));
+        ui.data(&backups_view::render_details(&backup, None));
         ui.json(&backup);
         assert_harmless("backup", &captured.stdout());
 

@@ -33,6 +33,7 @@ mod preview;
 pub mod program_path;
 pub mod progress;
 pub mod prompt;
+pub mod rebuild_view;
 pub mod recover_view;
 pub mod report;
 pub mod runbook_view;

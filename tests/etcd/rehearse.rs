@@ -67,6 +67,7 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
         "The recovery took ",
         "of them without service",
         "Differences in a real recovery:",
+        "A rebuild from nothing would lack:",
     ]);
     assert!(done.stdout.ends_with("\nRehearsal passed. c was not touched.\n"), "{done:?}");
     assert!(done.stdout.contains("etcd on rehearsal-1"), "{done:?}");
@@ -88,6 +89,7 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     let document = cli.run(["rehearse", "-o", "json"]).code(0).stdout;
     let document: Value = serde_json::from_str(&document).unwrap();
     assert_eq!(document["schema"], "etcdops/rehearsal/v1");
+    assert_eq!(document["gaps"][0]["kind"], "off-site-copy");
     assert!(document["took_ms"].as_u64() > document["without_service_ms"].as_u64());
 }
 

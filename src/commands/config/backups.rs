@@ -3,9 +3,9 @@
 
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, check_round_trip};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Command, etcdops};
 use crate::base::join::join_all;
-use crate::cluster::host::{ClusterConfig, Encrypt};
+use crate::cluster::host::{Backups, ClusterConfig, Encrypt};
 use crate::cluster::observed::Observed;
 use crate::procedures::backup::access::{BackupHistory, find_denial};
 use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT, list};
@@ -32,7 +32,23 @@ pub(super) async fn access(settings: &Settings, observed: &Observed, transport: 
 
 /// `None`: backups are not encrypted.
 pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
-    let found = |verdict, text: String| Some(finding("here", "backups", verdict, text));
+    check_keys("backups", encrypt, etcdops("backups verify"))
+}
+
+/// `None`: backups have no host files.
+pub(super) fn file_encryption(backups: &Backups) -> Option<Finding> {
+    let own = &backups.files.as_ref()?.encrypt;
+    let shared = &backups.encrypt;
+    let encrypt = Encrypt {
+        to: if own.to.is_empty() { shared.to.clone() } else { own.to.clone() },
+        identity: own.identity.clone().or_else(|| shared.identity.clone()),
+    };
+    check_keys("host files", &encrypt, etcdops("backups extract").arg("--files").placeholder("DIR"))
+}
+
+/// `reader` is a command that decrypts `what`.
+fn check_keys(what: &'static str, encrypt: &Encrypt, reader: Command) -> Option<Finding> {
+    let found = |verdict, text: String| Some(finding("here", what, verdict, text));
     let keys = encrypt.identity.as_ref().map(|path| (path.display(), PrivateKeys::read(path, None)));
     if encrypt.to.is_empty() {
         let (_, Err(error)) = keys? else { return None };
@@ -41,12 +57,12 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
 
     let recipients = match Recipients::read(&encrypt.to) {
         Ok(recipients) => recipients,
-        Err(reason) => return found(CheckVerdict::Wrong, format!("backups cannot be encrypted: {reason}")),
+        Err(reason) => return found(CheckVerdict::Wrong, format!("{what} cannot be encrypted: {reason}")),
     };
 
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
-        let verify = etcdops("backups verify").arg("--identity").placeholder("FILE");
+        let verify = reader.arg("--identity").placeholder("FILE");
         let reason = format!("no private key is configured. Test the key that a recovery will need: {verify}");
         return found(CheckVerdict::Warning, format!("{to}; {reason}"));
     };
@@ -83,4 +99,31 @@ pub(super) async fn copies(cluster: &ClusterConfig) -> Vec<Finding> {
         }
     });
     join_all(tried).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::encryption::tests::generate_key_pair;
+    use crate::cluster::host::FileBackups;
+
+    #[test]
+    fn host_files_with_their_own_recipient_need_its_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let (shared, own) = (dir.path().join("shared"), dir.path().join("own"));
+        let backups = Backups {
+            encrypt: Encrypt { to: vec![generate_key_pair(&shared)], identity: Some(shared) },
+            ..Backups::default()
+        };
+        assert_eq!(file_encryption(&backups), None);
+
+        let check = |encrypt| {
+            let files = Some(FileBackups { encrypt, paths: Vec::new() });
+            file_encryption(&Backups { files, ..backups.clone() }).unwrap().verdict
+        };
+        let to = vec![generate_key_pair(&own)];
+        assert_eq!(check(Encrypt::default()), CheckVerdict::Ok);
+        assert_eq!(check(Encrypt { to: to.clone(), identity: None }), CheckVerdict::Wrong);
+        assert_eq!(check(Encrypt { to, identity: Some(own) }), CheckVerdict::Ok);
+    }
 }

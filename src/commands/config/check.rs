@@ -16,13 +16,13 @@ use crate::base::humanize::format_count;
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles, is_host_location};
+use crate::cluster::key_places::list_local_keys;
 use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed, Symptom};
 use crate::cluster::tls;
 use crate::host::misplaced::{Mismatch, PlacementCheck};
 use crate::host::service::{Absence, ServiceState, WrongClock};
 use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
-use crate::cluster::key_places::list_local_keys;
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::spares;
 use crate::procedures::health::verdict::is_unlisted_and_up;
@@ -98,6 +98,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
     }
     found.extend(check_ca_keys(&cluster.tls));
     found.extend(backups::encryption(&cluster.backups.encrypt));
+    found.extend(backups::file_encryption(&cluster.backups));
 
     let configs: BTreeSet<&Path> = cluster.hosts.iter().filter_map(ssh_config).collect();
     for path in configs {

@@ -169,6 +169,15 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         list.add("backups.encrypt.to", encrypt.to.join(", "));
     }
     list.add("backups.encrypt.identity", &encrypt.identity);
+    if let Some(files) = &cluster.backups.files {
+        let from = settings.origins.of("backups.files");
+        list.add_from("backups.files", true, from.clone());
+        if !files.encrypt.to.is_empty() {
+            list.add_from("backups.files.to", files.encrypt.to.join(", "), from.clone());
+        }
+        list.add_from("backups.files.identity", &files.encrypt.identity, from.clone());
+        list.add_from("backups.files.paths", Some(&files.paths).filter(|paths| !paths.is_empty()), from);
+    }
     for place in &cluster.backups.copies {
         list.add("backups.copies", &place.to);
     }

@@ -103,6 +103,8 @@ impl BackupStoreReading {
                     self.newest =
                         found.newest_for_monitoring(&lineage, context.now()).map(|backup| backup.manifest.taken);
                     problems = problems::problems(&found, &lineage, context.now());
+                    let cluster = &settings.cluster;
+                    problems.extend(problems::find_missing_files(&found, &lineage, cluster, observed, context.now()));
                     let places = &settings.cluster.backups.copies;
                     problems.extend(off_site_problems::problems(places, &sent, context.now()));
                     if let Some(free_bytes) = free_bytes {

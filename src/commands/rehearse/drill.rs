@@ -1,15 +1,21 @@
 //! The rehearsal itself: a cluster loses its power, and `etcdops recover` brings it back from the backup, as it would the real one.
 
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::binaries::Binaries;
 use super::choice::Rehearsed;
 use super::place::Workspace;
-use crate::base::files::create_private_dir;
+use crate::backup_list::StoredBackup;
+use crate::base::directory;
+use crate::base::files::{create_private_dir, write_private};
 use crate::base::hint::SUBCOMMANDS;
 use crate::engine::event::{Event, EventKind, Outcome};
 use crate::engine::run::store::{Store, StoredRun};
+use crate::etcd_files::Manifest;
+use crate::etcd_files::manifest::attachments::Attachments;
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
 use crate::procedures::backup::store::link_or_copy;
 use crate::session::Context;
@@ -37,14 +43,14 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
     if let Err(error) = lost_cluster(context, chosen, &place.root()).await {
         return failed(format!("failed to create the temporary cluster: {error}"));
     }
-    if !chosen.is_file()
-        && let Err(error) = link_backup(chosen, place)
-    {
-        return failed(format!("failed to link the backup into the temporary cluster: {error}"));
-    }
+    let _in_use = mark_in_use(chosen);
+    let backup = match provide_backup(chosen, place) {
+        Ok(name) => name,
+        Err(error) => return failed(format!("failed to link the backup into the temporary cluster: {error}")),
+    };
 
     let recovery = Instant::now();
-    let ended = recover(context, settings, chosen, place).await;
+    let ended = recover(context, settings, chosen, &backup, place).await;
     let took_ms = milliseconds(recovery.elapsed());
 
     let stored = record(place);
@@ -75,16 +81,54 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
     playground::kill_members(root, &Vec::from_iter(&made?.state.hosts)).await
 }
 
-/// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
-fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
-    let cluster_dir = place.dir_for("state").join("etcdops/backups").join(layout::REHEARSAL);
-    create_private_dir(&cluster_dir).map_err(std::io::Error::other)?;
-    link_or_copy(&chosen.kept, &cluster_dir.join(&chosen.kept.manifest.name)).map(drop)
+/// Retention keeps a backup while a process has a shared lock on its directory. Without locks, a rehearsal still works.
+fn mark_in_use(chosen: &Rehearsed) -> Option<File> {
+    if chosen.is_file() {
+        return None;
+    }
+    let dir = directory::open(Path::new(&chosen.kept.path).parent()?).ok()?;
+    dir.try_lock_shared().ok()?;
+    Some(dir)
 }
 
-async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
+/// Returns the name under which the recovery finds the backup.
+///
+/// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
+fn provide_backup(chosen: &Rehearsed, place: &Workspace) -> io::Result<String> {
+    let backup = &chosen.kept;
+    if chosen.is_file() && backup.manifest.attachments.is_empty() {
+        return Ok(backup.manifest.name.clone());
+    }
+
+    let cluster_dir = place.dir_for("state").join("etcdops/backups").join(layout::REHEARSAL);
+    link_without_attachments(backup, &place.dir_for("original"), &cluster_dir)
+}
+
+/// With the attachments, a restore would give the temporary members the settings and private keys of the real ones.
+/// The backup is first made available at `original`, outside the store.
+fn link_without_attachments(backup: &StoredBackup, original: &Path, store: &Path) -> io::Result<String> {
+    // A backup that was given as a path has that path as its name.
+    let own_dir = Path::new(&backup.path).parent().and_then(Path::file_name).ok_or(io::ErrorKind::NotFound)?;
+    let name = own_dir.to_string_lossy().into_owned();
+    let manifest = Manifest { name, attachments: Attachments::default(), ..backup.manifest.clone() };
+
+    let dir = store.join(&manifest.name);
+    create_private_dir(&dir).map_err(io::Error::other)?;
+    let file = link_or_copy(backup, original)?;
+    std::os::unix::fs::symlink(file, dir.join(&manifest.file))?;
+    write_private(&dir.join("manifest.json"), &serde_json::to_vec_pretty(&manifest)?).map_err(io::Error::other)?;
+    Ok(manifest.name)
+}
+
+async fn recover(
+    context: &Context,
+    settings: &Settings,
+    chosen: &Rehearsed,
+    backup: &str,
+    place: &Workspace,
+) -> Result<(), String> {
     let is_silent = context.ui.is_json() || context.ui.options.quiet;
-    let argv = arguments(settings, chosen, is_silent);
+    let argv = arguments(settings, chosen, backup, is_silent);
     let environment = environment(&context.process_env().environment, &chosen.binaries, place);
     let streams = if is_silent { Streams::StderrOnly } else { Streams::Inherited };
     let child = process::spawn_self(&argv, &environment, streams).map_err(|error| error.to_string())?;
@@ -100,7 +144,7 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, pla
     })
 }
 
-fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<String> {
+fn arguments(settings: &Settings, chosen: &Rehearsed, backup: &str, is_silent: bool) -> Vec<String> {
     let mut argv = Vec::new();
     if let Some(identity) = &settings.cluster.backups.encrypt.identity {
         let absolute = std::path::absolute(identity).unwrap_or_else(|_| identity.clone());
@@ -110,8 +154,7 @@ fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<St
         argv.push("--quiet".to_owned());
     }
     // The backup is another cluster's, whose members do serve elsewhere: that is what these two would refuse.
-    let name = &chosen.kept.manifest.name;
-    let recover = ["recover", "--from-backup", name, "--yes", "--accept", "backup", "--accept", "strangers"];
+    let recover = ["recover", "--from-backup", backup, "--yes", "--accept", "backup", "--accept", "strangers"];
     argv.extend(recover.map(str::to_owned));
     // The temporary cluster admits only its own client certificate, so it needs no v2 users.
     if chosen.kept.manifest.content.v2_keys.is_some_and(|saved| saved.lacks_accounts) {
@@ -171,4 +214,31 @@ fn downtime(stored: &StoredRun) -> Option<Duration> {
         |event| matches!(&event.kind, EventKind::StepEnded { step, outcome: Outcome::Done } if does(step, Effects::only_waits)),
     )?;
     Some(serves.at.duration_since(stopped.at).unsigned_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup_list::samples::sample;
+    use crate::etcd_files::manifest::attachments::Attachment;
+    use crate::procedures::backup::store::list;
+
+    #[test]
+    fn the_temporary_cluster_gets_the_data_without_the_attachments() {
+        let root = tempfile::tempdir().unwrap();
+        let real = root.path().join("real/nightly");
+        create_private_dir(&real).unwrap();
+        write_private(&real.join("snapshot.db"), b"data").unwrap();
+
+        let mut backup = sample("./real/nightly", jiff::Timestamp::UNIX_EPOCH);
+        backup.path = real.join("snapshot.db").display().to_string();
+        backup.manifest.size = 4;
+        backup.manifest.attachments.description = Some(Attachment::default());
+
+        let store = root.path().join("store");
+        assert_eq!(link_without_attachments(&backup, &root.path().join("original"), &store).unwrap(), "nightly");
+        let linked = list(&store).unwrap().backups.remove(0);
+        assert!(linked.manifest.is_good() && linked.manifest.attachments.is_empty());
+        assert_eq!(std::fs::read(&linked.path).unwrap(), b"data");
+    }
 }

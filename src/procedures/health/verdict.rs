@@ -127,7 +127,9 @@ impl Health {
         if matches!(self.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
             return;
         }
-        let needs_quorum = |problem: &&mut Problem| matches!(problem.code, Code::BackupMissing | Code::BackupOld);
+        let needs_quorum = |problem: &&mut Problem| {
+            matches!(problem.code, Code::BackupMissing | Code::BackupOld | Code::BackupLacksFiles)
+        };
         for problem in self.problems_mut().filter(needs_quorum) {
             problem.hint = Hint::text("Take a backup once the cluster has quorum.");
         }

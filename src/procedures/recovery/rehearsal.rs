@@ -11,6 +11,7 @@ use crate::base::hint::etcdops;
 use crate::base::humanize::format_seconds;
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
+use crate::procedures::backup::rebuild::Gap;
 
 /// The format of the file.
 pub const SCHEMA: &str = "etcdops/rehearsal/v1";
@@ -36,6 +37,9 @@ pub struct Rehearsal {
     pub failure: Option<String>,
     /// What would differ in a real recovery.
     pub differs: Vec<String>,
+    /// What a rebuild from nothing would lack. `None`: it was not checked.
+    #[serde(default)]
+    pub gaps: Option<Vec<Gap>>,
 }
 
 fn format_milliseconds(milliseconds: u64) -> String {
@@ -121,6 +125,7 @@ pub mod tests {
             without_service_ms: Some(9_200),
             failure: None,
             differs: Vec::new(),
+            gaps: None,
         }
     }
 

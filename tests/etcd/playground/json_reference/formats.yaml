@@ -114,8 +114,11 @@ formats:
       Printed by `backups show` and the commands that import or convert a backup. It is the backup's
       [manifest](files.md#layout-of-the-store), so versions 3 and 4 have these keys too. `how` is `live` for a snapshot, `cold` for an offline
       backup, `added` or `history`. A backup is usable if `verified` is set and `damage` is not.
-    only: [name, cluster, taken, how, form, path, size, sha256, cluster_id, host, version, revision, keys, members, verified, damage]
-    types: {damage: string, verified: object with `at`}
+      `attachments` is absent if the backup has none. Its `description` and `files` have a `size` and a `sha256`, and `files` also the saved
+      `hosts` and the recipients in `to`. Its `unsaved` has a reason for each host whose files are missing. `backups extract --files` adds
+      `unpacked`, with the `directory`, and the numbers of files in `hosts` and `local`.
+    only: [name, cluster, taken, how, form, path, size, sha256, cluster_id, host, version, revision, keys, members, attachments, verified, damage]
+    types: {damage: string, verified: object with `at`, attachments: object with `description`}
   - name: prune/v1
     text: Printed by `backups prune`.
   - name: keys/v1
@@ -142,8 +145,11 @@ formats:
       recommended_command: string
       better: string
   - name: rehearsal/v1
-    text: Printed by `rehearse`. It has passed if `failure` is `null`.
-    types: {failure: string}
+    text: >-
+      Printed by `rehearse`. It has passed if `failure` is `null`. `gaps` has what a rebuild from nothing would lack, and is `null` for a
+      file. A `kind` is `off-site-copy`, `description`, `ca-key`, `client-certificate`, `password`, `kubernetes-keys`, `encryption-config`,
+      `host-files` or `private-key`.
+    types: {failure: string, gaps: "objects with `kind`, `text` and `hint`"}
   - name: clean/v1
     text: Printed by `clean`. `copies` has the old data on the hosts.
   - name: backup-timer/v1
