@@ -103,7 +103,7 @@ fn backups_are_fetched_from_off_site_copies_if_the_store_is_lost() {
     world.backup();
     let [name] = world.copies().try_into().unwrap();
     let dir = world.storage.copies("c").join(&name);
-    assert_eq!(entries(&dir), [".made-by-etcdops", "manifest.json", "snapshot.db.zst.age"]);
+    assert_eq!(entries(&dir), [".made-by-etcdops", "cluster.json", "manifest.json", "snapshot.db.zst.age"]);
     for file in entries(&dir) {
         let bytes = fs::read(dir.join(file)).unwrap();
         assert!(!bytes.windows(VALUE.len()).any(|part| part == VALUE.as_bytes()));

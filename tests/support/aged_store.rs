@@ -22,6 +22,8 @@ pub fn add_hourly_backups(directory: &Path, count: i64) -> Vec<String> {
     let mut manifest: Value = serde_json::from_slice(&fs::read(original.join("manifest.json")).unwrap()).unwrap();
     let taken: Timestamp = manifest["taken"].as_str().unwrap().parse().unwrap();
     let file = manifest["file"].as_str().unwrap().to_owned();
+    // Only the data is copied.
+    manifest.as_object_mut().unwrap().remove("attachments");
 
     let mut names = Vec::new();
     for hours in 1..=count {

@@ -121,6 +121,9 @@ impl Storage {
             let dir = root.join(&manifest.name);
             fs::create_dir(&dir).unwrap();
             fs::hard_link(root.join(model).join(&manifest.file), dir.join(&manifest.file)).unwrap();
+            for (file, _) in manifest.attachments.list() {
+                fs::hard_link(root.join(model).join(file), dir.join(file)).unwrap();
+            }
             write_cache(&dir.join("manifest.json"), &serde_json::to_vec(&manifest).unwrap()).unwrap();
             let marker =
                 serde_json::json!({ "schema": "etcdops/upload/v1", "name": manifest.name, "file": manifest.file });

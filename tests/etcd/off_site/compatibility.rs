@@ -40,7 +40,7 @@ fn objects_are_deleted_without_the_bulk_api() {
     world.backup();
     world.backup();
     assert_eq!(with_method(&relay, "post "), [""; 0]);
-    assert_eq!((with_method(&relay, "delete ").len(), world.copies().len()), (3, 1));
+    assert_eq!((with_method(&relay, "delete ").len(), world.copies().len()), (4, 1));
 }
 
 #[test]

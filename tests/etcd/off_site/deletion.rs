@@ -76,6 +76,7 @@ fn deleted_copies_are_named_in_the_plan_and_in_the_record() {
     let [expired] = world.copies().try_into().unwrap();
     put_old(&root.join("abandoned").join(MARKER), &upload_marker("abandoned"));
     put_old(&root.join("abandoned").join(FILE), "half");
+    put_old(&root.join("abandoned/files.tar.age"), "keys");
     put(&root.join("running").join(MARKER), &upload_marker("running"));
     put_old(&root.join("running").join(FILE), "half");
 

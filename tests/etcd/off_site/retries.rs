@@ -30,6 +30,6 @@ fn a_download_that_breaks_off_late_is_resumed() {
     relay.fail_next_transfer_after(DELAY);
     let _ = world.cli.run(["backups", "fetch"]).code(0);
     let _ = world.cli.run(["backups", "get", "secret"]).code(0).stdout(VALUE);
-    let last = relay.requests().pop().unwrap();
+    let last = relay.requests().into_iter().rfind(|request| request.contains(".age ")).unwrap();
     assert!(last.contains("range: bytes=") && !last.contains("bytes=0-"), "{last}");
 }

@@ -59,7 +59,7 @@ fn an_unreadable_copy_is_listed_and_kept_and_stops_nothing() {
     let newest = add_copy(&world);
     assert!(!world.copies().contains(&expired));
     for name in [&archived, &file_archived, &forbidden] {
-        assert_eq!(entries(&world.storage.copies("c").join(name)).len(), 3, "{name}");
+        assert_eq!(entries(&world.storage.copies("c").join(name)).len(), 4, "{name}");
         assert!(!relay.requests().iter().any(|request| request.starts_with("put") && request.contains(name)), "{name}");
     }
     assert_eq!(world.complaint(), None);

@@ -1,6 +1,7 @@
-//! A bucket of S3-compatible storage with copies of backups: `PREFIX/CLUSTER/BACKUP/` has the backup's file and its
-//! `manifest.json`, as in the backup store. The manifest is uploaded last and deleted first: a directory without one is
-//! not a backup. An upload marker, written first and deleted last, identifies the remains of an interrupted upload.
+//! A bucket of S3-compatible storage with copies of backups: `PREFIX/CLUSTER/BACKUP/` has the backup's file, its
+//! attachments and its `manifest.json`, as in the backup store. The manifest is uploaded last and deleted first: a
+//! directory without one is not a backup. An upload marker, written first and deleted last, identifies the remains of an
+//! interrupted upload.
 
 mod cache;
 mod client;
@@ -124,14 +125,29 @@ impl ObjectBucket {
         self.read_object(&self.path(&[name, file])?, &format!("read {file} of copy {name}")).await
     }
 
+    /// Reads an attachment of this size. The result is longer if the object is. `None`: the object does not exist.
+    pub(super) async fn read_attachment(
+        &self,
+        name: &str,
+        file: &str,
+        size: u64,
+    ) -> Result<Option<Vec<u8>>, CallError> {
+        self.read_limited(&self.path(&[name, file])?, size, &format!("read {file} of copy {name}")).await
+    }
+
     async fn read_object(&self, path: &Path, what: &str) -> Result<Option<Vec<u8>>, CallError> {
+        self.read_limited(path, LONGEST, what).await
+    }
+
+    /// Stops as soon as it has more than `limit` bytes.
+    async fn read_limited(&self, path: &Path, limit: u64, what: &str) -> Result<Option<Vec<u8>>, CallError> {
         let failed = |error| self.failed(what, &error);
         let mut chunks = match self.store.get(path).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             response => response.map_err(failed)?.into_stream(),
         };
         let mut content = Vec::new();
-        while content.len() as u64 <= LONGEST
+        while content.len() as u64 <= limit
             && let Some(chunk) = chunks.try_next().await.map_err(failed)?
         {
             content.extend_from_slice(&chunk);

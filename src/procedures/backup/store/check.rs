@@ -4,8 +4,9 @@ use std::path::Path;
 
 use super::backup_list::MANIFEST;
 use super::boot::BootFailure;
+use super::intact_attachments::IntactAttachments;
 use super::take::{digest, read, to_json};
-use super::{BackupStore, Plain, backup_list, file_error, in_use, is_path};
+use super::{BackupStore, Plain, backup_list, file_error, in_use, is_path, refused};
 use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::files::replace;
@@ -21,9 +22,36 @@ use crate::etcd_files::{
 use crate::op::{CallError, Fault, NoProgress, ProgressSink};
 
 impl BackupStore {
-    /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
-    /// may be as good as ever.
+    /// Verifies a backup for a run. The attachments never fail it, because the run may be a restore.
     pub(super) async fn verify(
+        &self,
+        name: &str,
+        boot: bool,
+        run: Option<&RunId>,
+        watch: &dyn ProgressSink,
+    ) -> Result<(), CallError> {
+        self.verify_data(name, boot, run, watch).await?;
+        if let Err(error) = self.verify_attachments(name) {
+            watch.line(&error.to_string());
+        }
+        Ok(())
+    }
+
+    /// Fails if an attachment is damaged, and drops it from the manifest.
+    fn verify_attachments(&self, name: &str) -> Result<(), CallError> {
+        let what = format!("verify backup {name}");
+        let backup = self.kept(name, &what)?;
+        let intact = IntactAttachments::read(&backup)?;
+        let Some(reason) = describe_damaged_attachments(&intact) else { return Ok(()) };
+
+        // The caller learns of the damage in any case.
+        let _ = update_manifest(&self.dir, name, |stored| stored.attachments = intact.listed);
+        Err(damaged_error(what, backup.path, reason))
+    }
+
+    /// Reads every byte of a backup's file, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
+    /// may be as good as ever.
+    async fn verify_data(
         &self,
         name: &str,
         boot: bool,
@@ -40,7 +68,8 @@ impl BackupStore {
             // Other processes may have changed these meanwhile.
             let source = stored.source.clone();
             let restored_as = stored.restored_as.clone();
-            *stored = Manifest { source, restored_as, ..manifest };
+            let attachments = stored.attachments.clone();
+            *stored = Manifest { source, restored_as, attachments, ..manifest };
         });
 
         match (damage, recorded.map(drop)) {
@@ -61,16 +90,21 @@ impl BackupStore {
     pub async fn verify_named(&self, name: &str, boot: bool) -> Result<StoredBackup, CallError> {
         let what = format!("verify backup {name}");
         if !is_path(name) {
-            let ended = self.verify(name, boot, None, &NoProgress).await;
+            let ended = self.verify_data(name, boot, None, &NoProgress).await;
+            let ended = ended.and_then(|()| self.verify_attachments(name));
             self.share_own_entries();
             return ended.and_then(|()| self.kept(name, &what));
         }
         let kept = tokio::task::block_in_place(|| self.open_file(name))?;
         let manifest = self.examine(&kept, boot, None, &NoProgress).await?;
-        match manifest.damage {
-            Some(reason) => Err(damaged_error(what, kept.path, reason)),
-            None => Ok(StoredBackup { manifest, ..kept }),
+        if let Some(reason) = manifest.damage {
+            return Err(damaged_error(what, kept.path, reason));
         }
+        // This is not a `damaged_error`, whose hint would be to salvage the data.
+        if let Some(reason) = describe_damaged_attachments(&IntactAttachments::read(&kept)?) {
+            return Err(refused(&what, reason));
+        }
+        Ok(StoredBackup { manifest, ..kept })
     }
 
     /// The manifest with the result of a new check.
@@ -189,6 +223,13 @@ impl BackupStore {
     }
 }
 
+fn describe_damaged_attachments(intact: &IntactAttachments) -> Option<String> {
+    if intact.damage.is_empty() {
+        return None;
+    }
+    Some(format!("its data is intact, but {}", intact.damage.join(", and ")))
+}
+
 /// How an encrypted file differs from what was written.
 async fn changed(path: &Path, encrypted: &Encrypted) -> Result<Option<String>, CallError> {
     Ok(match digest(path).await? {
@@ -217,7 +258,7 @@ pub fn note_restore(dir: &Path, name: &str, cluster: Id) -> Result<Option<Manife
 /// Changes the manifest as it is stored now, and returns the result. `None`: the backup is gone.
 ///
 /// The owner stays: root may verify a backup of a user, who must be able to read it afterwards.
-fn update_manifest(
+pub(super) fn update_manifest(
     store: &Path,
     name: &str,
     change: impl FnOnce(&mut Manifest),

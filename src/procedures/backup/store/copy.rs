@@ -4,11 +4,13 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use super::intact_attachments::copy_attachments;
 use super::intake::{check_digest, copy_into};
 use super::{BackupStore, backup_list, file_error, publish_backup, refused, unnamed_file};
 use crate::backup_list::StoredBackup;
 use crate::base::directory;
 use crate::base::draft::DirDraft;
+use crate::etcd_files::Manifest;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 impl BackupStore {
@@ -36,8 +38,8 @@ impl BackupStore {
         self.duplicate(kept, draft, &what, watch).map(drop)
     }
 
-    /// Copies a backup file and publishes it with its manifest. An unencrypted file is encrypted like a new backup,
-    /// because the copy may leave this machine.
+    /// Copies a backup file and publishes it with its attachments and its manifest. An unencrypted file is encrypted like
+    /// a new backup, because the copy may leave this machine.
     pub(super) fn duplicate(
         &self,
         backup: StoredBackup,
@@ -55,7 +57,8 @@ impl BackupStore {
         let (file, digest) = copy().map_err(|error| not_copied(what, from, dir, &error))?;
         check_digest(&backup, &digest, what)?;
 
-        let mut manifest = backup.manifest;
+        let attachments = copy_attachments(&backup, dir, what, watch)?;
+        let mut manifest = Manifest { attachments, ..backup.manifest };
         if manifest.encrypted.is_some() {
             let path = dir.join(&manifest.file);
             unnamed_file::link(&file, &path).map_err(|error| not_copied(what, from, &path, &error))?;

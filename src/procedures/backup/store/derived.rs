@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use super::intact_attachments::copy_attachments;
 use super::{BackupStore, SNAPSHOT, publish_backup};
 use crate::backup_list::StoredBackup;
 use crate::base::draft::DirDraft;
@@ -10,7 +11,7 @@ use crate::op::{CallError, ProgressSink};
 
 /// The new file, and the backup that it was made from.
 pub(super) struct Derived<'a> {
-    pub(super) from: Manifest,
+    pub(super) from: &'a StoredBackup,
     pub(super) name: &'a str,
     pub(super) file: &'a File,
     /// The content of the new file.
@@ -19,7 +20,7 @@ pub(super) struct Derived<'a> {
 }
 
 impl BackupStore {
-    /// Stores the new file with its manifest, encrypted to the same keys as the original.
+    /// Stores the new file with its manifest, encrypted to the same keys as the original. It inherits the attachments.
     pub(super) fn store_derived(
         &self,
         made: Derived<'_>,
@@ -27,7 +28,9 @@ impl BackupStore {
         what: &str,
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
-        let from = made.from;
+        let attachments = copy_attachments(made.from, draft.dir(), what, watch)?;
+
+        let from = made.from.manifest.clone();
         // The new database may have no alarms.
         let agreement = from.agreement();
         let keys = from.encrypted.map_or(Vec::new(), |encrypted| encrypted.to);
@@ -38,6 +41,7 @@ impl BackupStore {
             source: BackupSource { agreement, ..from.source },
             extracted: Some(made.extracted),
             salvaged: from.salvaged,
+            attachments,
             ..self.new_manifest(made.name, from.how, None, SNAPSHOT, made.found)
         };
         self.store(made.file, draft.dir(), &keys, &mut manifest, what, watch)?;

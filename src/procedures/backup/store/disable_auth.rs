@@ -37,7 +37,7 @@ impl BackupStore {
 
         let before = backup.manifest.extracted.clone().unwrap_or_default();
         let extracted = Extracted { auth_disabled: true, from: backup.manifest.name.clone(), ..before };
-        let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
+        let made = Derived { name, file: &file, found, extracted, from: &backup };
         self.store_derived(made, draft, &what, watch)
     }
 }

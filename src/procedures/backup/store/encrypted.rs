@@ -181,14 +181,19 @@ impl BackupStore {
 
 fn failed(backup: &StoredBackup, fault: Fault, reason: &str) -> CallError {
     let what = format!("decrypt backup {}", backup.manifest.name);
-    let to = backup.manifest.encrypted.iter().flat_map(|encrypted| &encrypted.to);
-    let to: Vec<&str> = to.map(|key| key_comment(key)).collect();
+    let to = backup.manifest.encrypted.as_ref().map_or_default(|encrypted| encrypted.to.as_slice());
     let reason = match fault {
-        Fault::Auth => format!("{reason}; it is encrypted to {}; {HOW}", to.join(", ")),
+        Fault::Auth => describe_missing_key(reason, to),
         _ => reason.to_owned(),
     };
     // Nothing was sent to a host yet.
     CallError { maybe_done: false, ..CallError::new(fault, what, &backup.path, reason) }
+}
+
+/// Adds to `reason` whose private key is needed, and how to name it.
+pub(super) fn describe_missing_key(reason: &str, to: &[String]) -> String {
+    let to: Vec<&str> = to.iter().map(|key| key_comment(key)).collect();
+    format!("{reason}; it is encrypted to {}; {HOW}", to.join(", "))
 }
 
 /// The comment of an ssh key, which usually names its owner; other keys unchanged.

@@ -93,7 +93,7 @@ impl BackupStore {
             uncertain_entries,
             ..Extracted::default()
         };
-        let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
+        let made = Derived { name, file: &file, found, extracted, from: &backup };
         block_in_place(|| self.store_derived(made, draft, &what, watch))
     }
 

@@ -1,4 +1,5 @@
-//! The local backup store. Each `STORE/CLUSTER/BACKUP/` directory contains a backup file and its `manifest.json`.
+//! The local backup store. Each `STORE/CLUSTER/BACKUP/` directory contains a backup file, its `manifest.json`,
+//! and the attachments that the manifest lists.
 //!
 //! A backup is written to a hidden directory and renamed once it is on disk, so every visible backup is complete.
 //! Directories have mode 0700 and files 0600, unless a group shares the store.
@@ -22,6 +23,7 @@ mod extract;
 mod fetch;
 mod hung;
 mod in_use;
+mod intact_attachments;
 mod intake;
 mod jobs;
 mod local_etcd;
@@ -99,6 +101,8 @@ pub struct BackupStore {
     /// The Unix group that shares the store.
     group: Option<String>,
     encryption: Encrypt,
+    /// The keys of the host files, where they differ from `encryption`.
+    file_encryption: Encrypt,
     decrypted: encrypted::Decrypted,
     files: outside::OpenFiles,
     /// The directory with the etcd binaries, if the inventory sets one.
@@ -116,6 +120,7 @@ impl BackupStore {
             cluster: cluster.name.clone(),
             group: cluster.backups.group.clone(),
             encryption: cluster.backups.encrypt.clone(),
+            file_encryption: cluster.backups.files.as_ref().map_or_default(|files| files.encrypt.clone()),
             decrypted: encrypted::Decrypted::default(),
             files: outside::OpenFiles::default(),
             tools: cluster.tools.clone(),
@@ -176,6 +181,12 @@ impl BackupStore {
             }
             BackupStoreOp::LeasedKeys(backup) => {
                 self.leased_keys(backup).await.map(Box::new).map(BackupStoreResponse::Leased)
+            }
+            BackupStoreOp::ReadDescription(backup) => {
+                Box::pin(self.read_description(backup)).await.map(Box::new).map(BackupStoreResponse::Description)
+            }
+            BackupStoreOp::ListHostFiles(backup) => {
+                Box::pin(self.list_host_files(backup)).await.map(BackupStoreResponse::HostFiles)
             }
             BackupStoreOp::FreeSpace => free_space(&self.dir)
                 .map(BackupStoreResponse::FreeSpace)

@@ -9,6 +9,7 @@ use rustix::fs::OFlags;
 
 use super::backup_list::is_name;
 use super::bucket::{IDLE_TIMEOUT, Listing, ObjectBucket, is_outage};
+use super::intact_attachments::IntactAttachments;
 use super::take::digest;
 use super::{BackupStore, disk_error, file_error, publish_backup, stored_sha256, unreadable};
 use crate::backup_list::StoredBackup;
@@ -222,12 +223,15 @@ impl BackupStore {
     ) -> Result<Manifest, CallError> {
         let what = format!("copy backup {}", backup.manifest.name);
         let path = Path::new(&backup.path);
-        if backup.manifest.encrypted.is_some() {
-            bucket.put(path, &backup.manifest, watch).await?;
-            return Ok(backup.manifest.clone());
+
+        let attachments = IntactAttachments::read(backup)?;
+        attachments.report_damage(&backup.manifest.name, watch);
+        let mut manifest = Manifest { attachments: attachments.listed, ..backup.manifest.clone() };
+        if manifest.encrypted.is_some() {
+            bucket.put(path, attachments.files, &manifest, watch).await?;
+            return Ok(manifest);
         }
 
-        let mut manifest = backup.manifest.clone();
         let found = digest(path).await?.map_err(|damage| unreadable(path, damage))?;
         if manifest.blake3.as_ref().is_some_and(|known| *known != found) {
             let reason = format!("its BLAKE3 is {found}, not the known one: it is damaged here, and was not copied");
@@ -243,7 +247,7 @@ impl BackupStore {
             return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, reason));
         }
 
-        bucket.put(&draft.dir().join(&manifest.file), &manifest, watch).await?;
+        bucket.put(&draft.dir().join(&manifest.file), attachments.files, &manifest, watch).await?;
         Ok(manifest)
     }
 
@@ -294,12 +298,16 @@ impl BackupStore {
         let file = file.map_err(|error| disk_error(&what, &path, &error))?;
         let digest = bucket.get(&copy, file, watch).await?;
 
-        let manifest = copy.manifest;
-        let known = stored_sha256(&manifest);
+        let known = stored_sha256(&copy.manifest);
         if digest != *known {
             let reason = format!("the SHA-256 of the download is {digest}, not {known}: the copy is damaged");
             return Err(CallError::new(Fault::Refused, what, copy.path, reason));
         }
+
+        let intact = Box::pin(IntactAttachments::download(&bucket, &copy)).await?;
+        intact.report_damage(name, watch);
+        let attachments = intact.write_to(draft.dir(), &what)?;
+        let manifest = Manifest { attachments, ..copy.manifest };
 
         self.remove_corrupt(name)?;
         publish_backup(draft, manifest, &what).map(Some)

@@ -35,6 +35,7 @@ impl BackupStore {
             cluster: String::new(),
             group: None,
             encryption: Encrypt { to: Vec::new(), identity },
+            file_encryption: Encrypt::default(),
             decrypted: Arc::default(),
             files: Arc::default(),
             tools,

@@ -62,7 +62,7 @@ impl BackupStore {
             // The entries that the source lacks come after the revision.
             let extracted =
                 Extracted { from: from.to_owned(), rewound, missing_entries: 0, uncertain_entries: 0, ..before };
-            let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
+            let made = Derived { name, file: &file, found, extracted, from: &backup };
             self.store_derived(made, draft, &what, watch)
         })
     }

@@ -40,7 +40,7 @@ impl BackupStore {
             file: &file,
             found,
             extracted: Extracted { logical: true, from: backup.manifest.name.clone(), ..before },
-            from: backup.manifest,
+            from: &backup,
         };
         self.store_derived(made, draft, &what, watch)
     }

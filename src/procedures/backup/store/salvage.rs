@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::apply_wal::EtcdSearch;
 use super::extract::describe_missing_v3_keys;
 use super::fetch::{PART, PART_TIMEOUT};
+use super::intact_attachments::copy_attachments;
 use super::pack::find_member_dir;
 use super::search::list_backups_in;
 use super::{
@@ -88,8 +89,27 @@ impl BackupStore {
             salvaged: (!is_exact || !made.salvaged.is_complete()).then(|| Box::new(made.salvaged)),
             ..self.new_manifest(&wanted.name, BackupMethod::Cold, wanted.run.as_ref(), SNAPSHOT, found)
         };
+        if let Some(backup) = self.find_source_backup(wanted, &wrecks) {
+            manifest.attachments = copy_attachments(&backup, draft.dir(), what, watch)?;
+        }
         tokio::task::block_in_place(|| self.store(&made.file, draft.dir(), &[], &mut manifest, what, watch))?;
         publish_backup(draft, manifest, what)
+    }
+
+    /// The backup that is salvaged, or onto which a WAL is replayed. A damaged manifest must not stop a salvage.
+    fn find_source_backup(&self, wanted: &Salvage, wrecks: &[DamagedReplica]) -> Option<StoredBackup> {
+        for from in wanted.from.iter().filter(|from| from.host.is_none()) {
+            if let Ok(Some(backup)) = backup_list::outside(Path::new(&from.data)) {
+                return Some(backup);
+            }
+        }
+
+        let [_wal, base] = wrecks else { return None };
+        let is_from_host = wanted.from.iter().any(|from| from.host.as_ref() == Some(&base.name));
+        if !wanted.replay || is_from_host {
+            return None;
+        }
+        backup_list::find(&self.dir, &base.name).ok()?
     }
 
     pub(super) fn open_damaged(&self, backup: &StoredBackup) -> Result<DamagedReplica, CallError> {

@@ -11,6 +11,7 @@ use super::pack::find_member_dir;
 use super::unpack::DEEPEST;
 use crate::base::sort::StableSort;
 use crate::etcd_files::bolt::Database;
+use crate::etcd_files::manifest::attachments::HOST_FILES_FILE;
 use crate::etcd_files::origin::{
     KOPS_METADATA, RecordedDate, is_kops_snapshot, parse_delta_revision, parse_full_revision,
 };
@@ -87,7 +88,12 @@ pub(super) fn list_candidates(container: &mut dyn Container) -> Vec<Candidate> {
     for (number, file) in files.iter().enumerate() {
         let nearest_dir = data_dirs.range(..=file.path.clone()).next_back();
         let is_in_data_dir = nearest_dir.is_some_and(|dir| file.path.starts_with(dir));
-        if is_visible(file) && !is_in_data_dir && (has_database_name(&file.path) || has_backup(container, number)) {
+        // Any other encrypted file may be a backup.
+        let is_attachment = split_path(&file.path).1 == HOST_FILES_FILE;
+        if is_in_data_dir || is_attachment {
+            continue;
+        }
+        if is_visible(file) && (has_database_name(&file.path) || has_backup(container, number)) {
             found.push(Candidate { path: file.path.clone(), file: Some(number) });
         }
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 
 use super::backup_list;
+use super::intact_attachments::IntactAttachments;
 use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, file_error, off_site, refused, undo_records};
 use crate::backup_list::StoredBackup;
 use crate::base::directory::{self, Directory};
@@ -170,6 +171,8 @@ pub fn link_or_copy(backup: &StoredBackup, target: &Path) -> std::io::Result<Pat
         for name in [backup.manifest.file.as_str(), backup_list::MANIFEST] {
             std::io::copy(&mut directory::open(source.join(name))?, &mut directory::create_new(&target.join(name))?)?;
         }
+        let copied = IntactAttachments::read(backup).and_then(|intact| intact.write_to(target, "copy the backup"));
+        copied.map_err(|error| std::io::Error::other(error.to_string()))?;
     }
     Ok(target.join(&backup.manifest.file))
 }

@@ -1,11 +1,17 @@
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
 
 use super::*;
 use crate::backup_list::samples::sample;
+use crate::base::encryption::tests::generate_key_pair;
 use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
+use crate::base::secret::Secret;
+use crate::cluster::description::{CLUSTER_SCHEMA, ClusterDescription};
+use crate::etcd_files::host_files::{HostFiles, LocalFile};
+use crate::etcd_files::manifest::attachments::{DESCRIPTION_FILE, HOST_FILES_FILE, SavedFiles};
 use crate::op::NoProgress;
 use crate::op::backup_store::Add;
 
@@ -15,6 +21,7 @@ fn backup_store(dir: &Path) -> BackupStore {
         cluster: "c".to_owned(),
         group: None,
         encryption: Encrypt::default(),
+        file_encryption: Encrypt::default(),
         decrypted: encrypted::Decrypted::default(),
         files: outside::OpenFiles::default(),
         tools: None,
@@ -148,4 +155,66 @@ fn an_undo_record_is_kept_for_14_days() {
 
     let names: Vec<String> = store.undoable().into_iter().map(|record| record.manifest.name).collect();
     assert_eq!(names, ["kept"]);
+}
+
+/// Writes a new private key to this path.
+fn generate_keys(path: &Path) -> Encrypt {
+    Encrypt { to: vec![generate_key_pair(path)], identity: Some(path.to_owned()) }
+}
+
+/// Adds backup `b`, with a description and a password as the host files of `etcd-1`.
+fn put_with_attachments(store: &BackupStore) -> Result<StoredBackup, CallError> {
+    let description = ClusterDescription { schema: CLUSTER_SCHEMA.to_owned(), ..ClusterDescription::default() };
+    let mut files = HostFiles::default();
+    files.add_local(LocalFile::Password, Secret::new(b"hunter2".to_vec()));
+    let saved = SavedFiles { hosts: vec!["etcd-1".to_owned()], ..SavedFiles::default() };
+
+    put(&store.dir, "b", 1);
+    store.attach("b", &description, Some((&files, saved)), BTreeMap::new())?;
+    store.kept("b", "find the backup")
+}
+
+#[tokio::test]
+async fn host_files_need_their_own_key() {
+    let root = tempfile::tempdir().unwrap();
+    let keys = generate_keys(&root.path().join("key"));
+    let store = BackupStore { file_encryption: keys.clone(), ..backup_store(root.path()) };
+    let backup = put_with_attachments(&store).unwrap();
+
+    let files = store.read_host_files(&backup).await.unwrap();
+    assert_eq!(files.read_local(LocalFile::Password).unwrap().expose(), b"hunter2");
+
+    let other = BackupStore { encryption: generate_keys(&root.path().join("other")), ..backup_store(root.path()) };
+    let error = other.read_host_files(&backup).await.unwrap_err();
+    assert!(error.fault == Fault::Auth && error.message.contains(&keys.to[0]), "{error}");
+    assert_eq!(other.read_description(&backup).await.unwrap().schema, CLUSTER_SCHEMA);
+}
+
+#[test]
+fn host_files_are_not_stored_without_recipients() {
+    let root = tempfile::tempdir().unwrap();
+    let error = put_with_attachments(&backup_store(root.path())).unwrap_err();
+
+    assert!(!root.path().join("b").join(HOST_FILES_FILE).exists());
+    assert!(error.message.contains("cannot encrypt"), "{error}");
+}
+
+#[tokio::test]
+async fn damaged_host_files_are_left_out_of_a_copy_and_reported_by_verify() {
+    let root = tempfile::tempdir().unwrap();
+    let usb = tempfile::tempdir().unwrap();
+    let store = BackupStore { file_encryption: generate_keys(&root.path().join("key")), ..backup_store(root.path()) };
+    put_with_attachments(&store).unwrap();
+    write_private(&root.path().join("b").join(HOST_FILES_FILE), b"rotten").unwrap();
+
+    store.copy("b", &usb.path().to_string_lossy(), &NoProgress).unwrap();
+    let copied = list(usb.path()).unwrap().backups.remove(0).manifest.attachments;
+    assert!(usb.path().join("b").join(DESCRIPTION_FILE).exists());
+    assert!(copied.files.is_none() && copied.unsaved.contains_key("etcd-1"), "{copied:?}");
+
+    let error = store.verify_named("b", false).await.unwrap_err();
+    assert!(error.message.contains(HOST_FILES_FILE), "{error}");
+    let manifest = store.kept("b", "find the backup").unwrap().manifest;
+    assert!(manifest.is_good());
+    assert_eq!(manifest.attachments, copied);
 }

@@ -1,7 +1,7 @@
 //! Finds the objects that etcdops owns in a bucket, and deletes them. No other module deletes objects.
 //!
-//! A manifest of etcdops proves ownership of itself and of the file that it names. Before the manifest exists, the upload marker does the
-//! same. Other objects in the same directory are never deleted.
+//! A manifest of etcdops proves ownership of itself, of the file that it names, and of the attachments, whose names are
+//! fixed. Before the manifest exists, the upload marker does the same. Other objects in the same directory are never deleted.
 
 use jiff::{SignedDuration, Timestamp};
 use object_store::path::Path;
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ObjectBucket;
 use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
+use crate::etcd_files::manifest::attachments::{DESCRIPTION_FILE, HOST_FILES_FILE};
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::store::Pin;
 use crate::procedures::backup::store::backup_list::{MANIFEST, is_name};
@@ -34,6 +35,8 @@ struct Marker {
 pub(in crate::procedures::backup::store) struct OwnedCopy {
     name: String,
     file: String,
+    /// Those that exist. An older version may have dropped them from the manifest.
+    attachments: Vec<&'static str>,
     has_manifest: bool,
     has_upload_marker: bool,
     /// The last change to any object in the directory.
@@ -52,6 +55,7 @@ impl OwnedCopy {
         Some(Self {
             name: marker.name,
             file: marker.file,
+            attachments: [DESCRIPTION_FILE, HOST_FILES_FILE].into_iter().filter(|file| contains(file)).collect(),
             has_manifest: contains(MANIFEST),
             has_upload_marker: contains(MARKER_FILE),
             modified: Timestamp::from_second(modified).ok()?,
@@ -79,8 +83,15 @@ impl ObjectBucket {
             // Older versions wrote no marker. A bucket that is over its quota rejects it, which must not prevent the deletion.
             let _ = self.write_upload_marker(&copy.name, &copy.file).await;
         }
-        let manifest = copy.has_manifest.then_some(MANIFEST);
-        for file in manifest.into_iter().chain([copy.file.as_str(), MARKER_FILE]) {
+
+        let mut files: Vec<&str> = Vec::new();
+        if copy.has_manifest {
+            files.push(MANIFEST);
+        }
+        files.extend_from_slice(&copy.attachments);
+        files.extend([copy.file.as_str(), MARKER_FILE]);
+
+        for file in files {
             let deleted = self.delete_object(&self.path(&[&copy.name, file])?).await;
             deleted.map_err(|error| self.failed(&format!("delete copy {}", copy.name), &error))?;
         }
@@ -147,6 +158,7 @@ mod tests {
         let upload = OwnedCopy {
             name: "nightly".to_owned(),
             file: "snapshot.db.age".to_owned(),
+            attachments: Vec::new(),
             has_manifest: false,
             has_upload_marker: true,
             modified: Timestamp::UNIX_EPOCH,

@@ -38,10 +38,12 @@ pub(super) const RETRIES: RetryConfig = RetryConfig {
 };
 
 impl ObjectBucket {
-    /// Sends the file in parts and compares the digest of what was read before the upload is completed; then sends the manifest.
+    /// Sends the file in parts and compares the digest of what was read before the upload is completed. Then sends the
+    /// attachments, each given with its file name, and the manifest.
     pub(in crate::procedures::backup::store) async fn put(
         &self,
         from: &std::path::Path,
+        attachments: Vec<(&'static str, Vec<u8>)>,
         manifest: &Manifest,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
@@ -63,6 +65,11 @@ impl ObjectBucket {
                 let reason = format!("its SHA-256 is {digest}, not {known}: it is damaged here, and was not copied");
                 return Err(CallError::new(Fault::Refused, what, from.display().to_string(), reason));
             }
+        }
+
+        for (file, content) in attachments {
+            let path = self.path(&[&manifest.name, file])?;
+            self.transfers.put(&path, content.into()).await.map_err(|error| self.failed(&what, &error))?;
         }
 
         let path = self.path(&[&manifest.name, MANIFEST])?;
