@@ -9,7 +9,11 @@ mod from_backup;
 mod from_copy;
 mod full;
 mod guided;
+mod known_backups;
 mod kubeadm_backup;
+mod lost_members;
+mod missing_files;
+mod new_ca;
 mod off_site;
 mod reassess;
 mod salvage;
@@ -111,6 +115,10 @@ pub struct RecoverArgs {
     #[arg(long)]
     #[arg(help_heading = "Flags for restores")]
     pub disable_auth: bool,
+    /// Create a new CA if the key of the old one is lost (with --from-backup or --full)
+    #[arg(long)]
+    #[arg(help_heading = "Flags for restores")]
+    pub new_ca: bool,
     /// Restore the readable parts of corrupt data, as a last resort (comma-separated; default: all hosts with data)
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 0.., group = "method")]
     #[arg(help_heading = "Recovery methods")]
@@ -165,18 +173,36 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
 
+    let mut created_ca = None;
     loop {
-        let (settings, transport) = &context.load_and_connect().await?;
+        let mut settings = context.settings().await?;
         if let Some(set) = &settings.cluster.statefulset {
-            return Box::pin(statefulset::run(context, args, set, settings, transport)).await;
+            let transport = &context.connect(&settings).await?;
+            return Box::pin(statefulset::run(context, args, set, &settings, transport)).await;
         }
+
+        Box::pin(lost_members::add_hosts(context, &mut settings, &method, &options.dead)).await?;
         args.check_named_hosts(&settings.cluster)?;
+        if created_ca.is_none() {
+            created_ca = Box::pin(missing_files::restore(context, &settings, args, &method)).await?;
+        }
+        if let Some(ca) = &created_ca {
+            ca.apply(&mut settings);
+        }
+
+        let settings = &settings;
+        let transport = &context.connect(settings).await?;
+        let may_create_ca = created_ca.is_none() && new_ca::may_restore_backup(&method);
 
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
         match Box::pin(run_method(restorer, args, method.clone(), None)).await {
             Err(failure) if failure.needs_new_plan && can_confirm_new_plan(options) => {
                 context.ui.warn(&format!("{}. {}", failure.message, failure.causes.join(" ")));
                 context.ui.eprint("\nPlanning again from the present state.\n");
+            }
+            Err(failure) if may_create_ca && new_ca::is_needed(&failure) => {
+                context.ui.set_status(None);
+                created_ca = Some(Box::pin(new_ca::replace_lost_key(context, settings, args, failure)).await?);
             }
             Err(failure) if is_rehearsal => return Err(Failure { hint: None, ..failure }),
             Err(failure) => return Err(Box::pin(reassess::advise(restorer, &method, failure)).await),

@@ -1,5 +1,6 @@
 //! What commands keep and run on the operator's machine: directories, certificates, timers and signal handlers.
 
+pub(crate) mod client_files;
 pub mod dirs;
 pub(super) mod local_disk;
 pub(crate) mod local_pki;

@@ -118,6 +118,8 @@ pub struct PlanFindings {
     pub essential_causes: Vec<String>,
     /// A host that `--dead` names has responded.
     pub is_dead_host_alive: bool,
+    /// Certificates must be issued, the CA key is nowhere, and nothing else refuses the plan.
+    pub lacks_only_ca_key: bool,
     pub unfit_hosts: Vec<HostFault>,
 }
 

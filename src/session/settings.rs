@@ -173,6 +173,7 @@ mod discovery;
 mod env_precedence;
 mod hooks;
 mod inventory_trust;
+pub(crate) mod lost_hosts;
 mod overrides;
 mod process_env;
 mod team_runbooks;

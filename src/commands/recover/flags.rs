@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::RecoverArgs;
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::old_data_place::OldDataPlace;
 use crate::procedures::recovery::method::{Flag, Method};
@@ -80,6 +80,7 @@ impl RecoverArgs {
             (Flag::BumpRevision, self.bump_revision.is_some()),
             (Flag::NoBumpRevision, self.no_bump_revision),
             (Flag::DisableAuth, self.disable_auth),
+            (Flag::NewCa, self.new_ca),
             (Flag::ThenRestore, self.then_restore),
             (Flag::RevokeLeases, self.revoke_leases),
             (Flag::KeepLeases, self.keep_leases),
@@ -119,6 +120,35 @@ impl RecoverArgs {
         }
 
         argv
+    }
+
+    /// This `--full` or `--from-backup` command, for a hint that adds a flag. The menu becomes `--from-backup`.
+    pub(super) fn to_restore_command(&self) -> Command {
+        let source = self.from_backup.iter().filter(|source| !source.is_empty());
+        let mut command = etcdops("recover").arg(if self.full { "--full" } else { "--from-backup" }).args(source);
+
+        if let Some(revision) = self.revision {
+            command = command.arg(Flag::Revision.name()).arg(revision);
+        }
+        for moved in &self.host_map {
+            command = command.arg(Flag::HostMap.name()).arg(moved);
+        }
+        command = command.args(self.repeated_flags(&self.members));
+
+        if let Some(file) = &self.act.plan_out {
+            command = command.arg("--plan-out").arg(file.display());
+        }
+        for (flag, is_given) in [
+            ("--write-inventory", self.write_inventory),
+            ("--plan", self.act.plan),
+            ("--manual", self.act.manual),
+            ("--yes", self.act.yes),
+        ] {
+            if is_given {
+                command = command.arg(flag);
+            }
+        }
+        command
     }
 
     /// The hosts of the new cluster, by `--hosts` or `--host-map`, or else `usual`. Empty: the runbook chooses.
@@ -272,6 +302,23 @@ mod tests {
             let error = args.method().unwrap_err().message;
             assert_eq!(error, "--hosts needs --from-backup, --from-copy, --salvage or --force-new-cluster");
         }
+    }
+
+    #[test]
+    fn a_new_ca_needs_a_method_that_restores_a_backup() {
+        let args = RecoverArgs { new_ca: true, ..RecoverArgs::default() };
+        assert_eq!(args.method().unwrap_err().message, "--new-ca needs --from-backup or --full");
+    }
+
+    #[test]
+    fn a_repeated_restore_keeps_its_flags() {
+        let mut args = RecoverArgs { from_backup: Some("nightly".to_owned()), ..RecoverArgs::default() };
+        args.host_map = vec!["a=b".to_owned()];
+        args.act.dead = vec!["a".to_owned()];
+        args.act.yes = true;
+
+        let command = args.to_restore_command().to_string();
+        assert_eq!(command, "etcdops recover --from-backup nightly --host-map a=b --dead a --yes");
     }
 
     #[test]

@@ -245,10 +245,14 @@ impl Restorer<'_> {
         mut parameters: Parameters,
     ) -> Result<Exit, Failure> {
         let Self { context, options, settings, transport, .. } = *self;
+        let stored = read_backup_list(&settings.cluster)?;
+        let backup = self.find(&chosen, &stored);
         if !options.is_dry_run() {
-            context
-                .ensure_key_for_backup(settings, transport, self.find(&chosen, &read_backup_list(&settings.cluster)?))
-                .await?;
+            context.ensure_key_for_backup(settings, transport, backup).await?;
+        }
+        // The host files decide what the plan puts back, so a dry run needs their key too.
+        if let (Some(store), Some(backup)) = (transport.backup_store(), backup) {
+            Box::pin(context.offer_key_for_host_files(settings, store, backup)).await;
         }
 
         let mut preview = None;

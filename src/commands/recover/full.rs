@@ -5,7 +5,7 @@ use serde_json::json;
 use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
-use super::{RecoverArgs, Restorer, RunbookCall, off_site};
+use super::{RecoverArgs, Restorer, RunbookCall, lost_members, new_ca, off_site};
 use crate::backup_list::StoredBackup;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
@@ -66,8 +66,10 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
         sequence.save.extend(save.iter().cloned());
 
         if add_hosts(restorer, &survey, &sequence).await? {
-            let (settings, transport) = &context.load_and_connect().await?;
-            return Box::pin(run(&Restorer { settings, transport, ..*restorer }, args, None)).await;
+            let mut reloaded = context.settings().await?;
+            Box::pin(lost_members::add_hosts(context, &mut reloaded, &Method::Full, &options.dead)).await?;
+            let transport = &context.connect(&reloaded).await?;
+            return Box::pin(run(&Restorer { settings: &reloaded, transport, ..*restorer }, args, None)).await;
         }
 
         let refusal = match run_sequence(&Restorer { options: limited, ..*restorer }, args, &survey, &sequence).await {
@@ -122,6 +124,7 @@ pub(super) async fn check_offer(restorer: &Restorer<'_>, survey: &mut Survey) ->
 
         if offer.sound
             && let Err(refusal) = checked
+            && !new_ca::will_be_offered(restorer, &refusal)
         {
             return Some(refusal);
         }
@@ -277,7 +280,10 @@ async fn run_sequence(
 ) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     let method = sequence.method.clone().unwrap_or(Method::Start);
-    for flag in args.flags().filter(|flag| !matches!(flag, Flag::Without | Flag::OldDataTo) && !method.accepts(*flag)) {
+    for flag in args
+        .flags()
+        .filter(|flag| !matches!(flag, Flag::Without | Flag::OldDataTo | Flag::NewCa) && !method.accepts(*flag))
+    {
         context.ui.warn(&format!("{} has no effect, because this recovery restores no backup", flag.name()));
     }
 

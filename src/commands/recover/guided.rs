@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::survey::{self, Advice, Survey};
-use super::{RecoverArgs, Restorer, full, run_method};
+use super::{RecoverArgs, Restorer, full, new_ca, run_method};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Problem, Severity};
@@ -166,7 +166,7 @@ async fn list_choices(
         choices.put_first(repair);
     }
     if state != ClusterState::Serving {
-        withdraw_refused_methods(restorer.context, &mut choices).await;
+        withdraw_refused_methods(restorer, &mut choices).await;
     }
 
     add_cluster_flags(restorer.context, &mut choices);
@@ -188,13 +188,14 @@ fn withdraw_doubtful_restore(restorer: &Restorer<'_>, survey: &Survey, choices: 
 }
 
 /// Plans the single method that would be recommended, until one passes or none is left.
-async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
+async fn withdraw_refused_methods(restorer: &Restorer<'_>, choices: &mut Choices) {
+    let context = restorer.context;
     while let Some(choice) = choices.preferred().filter(|choice| choice.method != Method::Full).cloned() {
         context.ui.set_status(Some("Checking the recommended option"));
         let refusal = Box::pin(next_step::find_refusal(context, &choice.command, TRIAL_TIMEOUT)).await;
         context.ui.set_status(None);
 
-        let Some(refusal) = refusal else { return };
+        let Some(refusal) = refusal.filter(|refusal| !new_ca::will_be_offered(restorer, refusal)) else { return };
         let reason = describe_refusal(&format!("\"{}\"", choice.label), &refusal, choices);
         choices.withdraw(reason, |other| other.command == choice.command);
     }

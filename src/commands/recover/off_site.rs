@@ -107,7 +107,7 @@ async fn find_by_url(restorer: &Restorer<'_>, url: &str) -> Result<StoredBackup,
 }
 
 /// The name of the backup in the URL of its directory, or of a file in it.
-fn parse_backup_name(url: &str) -> &str {
+pub(super) fn parse_backup_name(url: &str) -> &str {
     let mut parts = url.trim_end_matches('/').rsplit('/');
     let last = parts.next().unwrap_or_default();
     let is_file = ["manifest.json", "snapshot.db", "data.tar"].iter().any(|file| last.starts_with(file));

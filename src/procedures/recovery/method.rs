@@ -38,6 +38,7 @@ pub enum Flag {
     BumpRevision,
     NoBumpRevision,
     DisableAuth,
+    NewCa,
     ThenRestore,
     RevokeLeases,
     KeepLeases,
@@ -56,6 +57,7 @@ impl Flag {
             Self::BumpRevision => "--bump-revision",
             Self::NoBumpRevision => "--no-bump-revision",
             Self::DisableAuth => "--disable-auth",
+            Self::NewCa => "--new-ca",
             Self::ThenRestore => "--then-restore",
             Self::RevokeLeases => "--revoke-leases",
             Self::KeepLeases => "--keep-leases",
@@ -114,6 +116,7 @@ impl Method {
         match flag {
             Flag::Revision => matches!(self, Self::Backup(_)),
             Flag::DisableAuth => matches!(self, Self::Backup(_) | Self::DataDir(_)),
+            Flag::NewCa => matches!(self, Self::Backup(_) | Self::Full),
             Flag::ThenRestore => matches!(self, Self::Survivor(_) | Self::SurvivorThenRestore(_)),
             Flag::Logical | Flag::HostMap => restores,
             Flag::OldDataTo => restores || matches!(self, Self::Survivor(_) | Self::Full),

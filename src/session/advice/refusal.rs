@@ -6,6 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
 use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
+use crate::procedures::certs::checks::ca_key;
 use crate::procedures::recovery::checks::dead;
 use crate::session::input::act_options::ActOptions;
 use crate::session::{Exit, Failure};
@@ -50,6 +51,7 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     failure.findings.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
     let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
     failure.findings.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
+    failure.findings.lacks_only_ca_key = !refusals.is_empty() && refusals.iter().copied().all(is_about_ca_key);
 
     let mut hint = Hint::merge(shown.iter().filter_map(|refusal| refusal.hint.clone()));
     let flags = deduplicate(shown.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
@@ -57,6 +59,10 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
         hint = hint.or_at_own_risk(format!("to override at your own risk, add: {}", flags.join(" ")));
     }
     failure.maybe_hint(Some(hint).filter(|hint| !hint.is_empty()))
+}
+
+fn is_about_ca_key(refusal: &Refusal) -> bool {
+    refusal.detail.check.as_ref().is_some_and(|check| check.name == ca_key::KIND.name)
 }
 
 /// A single reason is the message. Several reasons are listed below it.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
@@ -15,8 +16,9 @@ use crate::base::hint::etcdops;
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::engine::run::store::StoredRun;
+use crate::etcd_files::host_files::HostFiles;
 use crate::op::Fault;
-use crate::procedures::backup::store::list;
+use crate::procedures::backup::store::{BackupStore, list};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::step::effects::BackupEffect;
@@ -25,6 +27,9 @@ use crate::ui::prompt::Prompt;
 
 /// The number of files that may be tried.
 const MAX_ATTEMPTS: usize = 3;
+
+/// A command may plan several times, but asks only once for a key that it can do without.
+static HAS_ASKED_FOR_HOST_FILES: AtomicBool = AtomicBool::new(false);
 
 impl Context {
     /// Prompts for a key if the backup cannot be decrypted. Does nothing without a terminal, because planning then
@@ -45,7 +50,49 @@ impl Context {
         if !can_prompt() {
             return Ok(());
         }
-        self.prompt_for_working_key(settings, &format!("backup {}", backup.manifest.name), &find_decryption_error).await
+        let configured = settings.cluster.backups.encrypt.identity.clone();
+        self.prompt_for_working_key(configured, &format!("backup {}", backup.manifest.name), &find_decryption_error)
+            .await
+    }
+
+    /// The host files of a backup. If they cannot be opened, it warns, because a restore may not need them.
+    pub(crate) async fn open_host_files(
+        &self,
+        settings: &Settings,
+        store: &BackupStore,
+        backup: &StoredBackup,
+    ) -> Option<HostFiles> {
+        backup.manifest.attachments.files.as_ref()?;
+        self.offer_key_for_host_files(settings, store, backup).await;
+
+        let opened = Box::pin(store.read_host_files(backup)).await;
+        opened.inspect_err(|error| self.ui.warn_once(&error.to_string())).ok()
+    }
+
+    /// Prompts for a key if the host files of the backup cannot be decrypted. The operator may decline.
+    pub(crate) async fn offer_key_for_host_files(
+        &self,
+        settings: &Settings,
+        store: &BackupStore,
+        backup: &StoredBackup,
+    ) {
+        let may_ask = can_prompt() && !self.ui.is_trial() && !HAS_ASKED_FOR_HOST_FILES.load(Ordering::Relaxed);
+        if !may_ask || !has_host_files_for_one_key(backup) {
+            return;
+        }
+        HAS_ASKED_FOR_HOST_FILES.store(true, Ordering::Relaxed);
+
+        let find_decryption_error = || {
+            let opened = block_in_place(|| Handle::current().block_on(store.read_host_files(backup)));
+            opened.err().filter(|error| error.fault == Fault::Auth).map(|error| error.message)
+        };
+        let backups = &settings.cluster.backups;
+        let own_identity = backups.files.as_ref().and_then(|files| files.encrypt.identity.as_ref());
+        let configured = own_identity.or(backups.encrypt.identity.as_ref()).cloned();
+
+        // The plan reports the files that it lacks.
+        let content = format!("the host files of backup {}", backup.manifest.name);
+        let _declined = self.prompt_for_working_key(configured, &content, &find_decryption_error).await;
     }
 
     /// Ensures a working key for every backup that the remaining steps upload or restore keys from.
@@ -91,12 +138,17 @@ impl Context {
             let opened = check_round_trip(&recipients, &keys);
             opened.err().map(|reason| reason.to_string())
         };
-        self.prompt_for_working_key(settings, "the backup that will be restored", &find_decryption_error).await
+        self.prompt_for_working_key(
+            encryption.identity.clone(),
+            "the backup that will be restored",
+            &find_decryption_error,
+        )
+        .await
     }
 
     async fn prompt_for_working_key(
         &self,
-        settings: &Settings,
+        configured: Option<PathBuf>,
         backup: &str,
         find_decryption_error: &dyn Fn() -> Option<String>,
     ) -> Result<(), Failure> {
@@ -112,7 +164,7 @@ impl Context {
         let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
 
         // Try the configured key first. It may only need its passphrase.
-        let mut file = settings.cluster.backups.encrypt.identity.clone();
+        let mut file = configured;
         for _ in 0..MAX_ATTEMPTS {
             if !can_prompt() {
                 break;
@@ -147,4 +199,11 @@ impl Context {
             .cause(reason)
             .hint("the same command with --identity FILE"))
     }
+}
+
+/// Whether the backup has host files, and each of their keys also opens its data. The key from a prompt replaces the
+/// configured one, so any other key would make the snapshot unreadable.
+fn has_host_files_for_one_key(backup: &StoredBackup) -> bool {
+    let Some(files) = &backup.manifest.attachments.files else { return false };
+    backup.manifest.encrypted.as_ref().is_none_or(|data| files.to.iter().all(|key| data.to.contains(key)))
 }

@@ -6,6 +6,7 @@ use super::dirs;
 use crate::base::duration::Span;
 use crate::base::files::{sanitize_file_name, write_private, write_public};
 use crate::base::hint::Hint;
+use crate::base::memory_file;
 use crate::base::quote::join;
 use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca, list_client_names};
 use crate::cluster::host::{ClusterConfig, TlsFiles, is_host_location};
@@ -14,6 +15,9 @@ use crate::session::{Context, Exit, Failure};
 
 /// The common name of this machine's client certificate.
 pub(crate) const CLIENT_NAME: &str = "etcdops";
+
+/// How long a client certificate is valid if the command has no flag for that.
+pub(crate) const CLIENT_VALIDITY: Span = Span::seconds(365 * 24 * 3600);
 
 /// Where this machine keeps the files of a cluster.
 pub(crate) struct PkiPaths {
@@ -100,10 +104,46 @@ impl NewFiles {
         self.0.push(NewFile { path: path.to_owned(), content, is_secret: false });
     }
 
+    pub(crate) fn add_secret(&mut self, path: &Path, content: String) {
+        self.0.push(NewFile { path: path.to_owned(), content, is_secret: true });
+    }
+
     /// The key comes first, so that a certificate never exists without it.
     pub(crate) fn add_pair(&mut self, cert: &Path, key: &Path, issued: Issued) {
-        self.0.push(NewFile { path: key.to_owned(), content: issued.key, is_secret: true });
+        if cert == key {
+            self.add_secret(key, issued.certificate + &issued.key);
+            return;
+        }
+
+        self.add_secret(key, issued.key);
         self.add_certificate(cert, issued.certificate);
+    }
+
+    pub(crate) fn list_paths(&self) -> Vec<&Path> {
+        self.0.iter().map(|file| file.path.as_path()).collect()
+    }
+
+    /// Lets only this process read the files at their paths, for a dry run.
+    pub(crate) fn keep_in_memory(&self) {
+        for file in &self.0 {
+            memory_file::keep(file.path.clone(), file.content.as_bytes());
+        }
+    }
+
+    /// Renames each file that is in the way to `FILE.before-DATE`, and says so.
+    pub(crate) fn rename_existing(&self, context: &Context) -> Result<(), Failure> {
+        let date = context.now().strftime("%Y%m%d-%H%M%S").to_string();
+        for path in self.list_paths().into_iter().filter(|path| path.symlink_metadata().is_ok()) {
+            let target = path.with_added_extension(format!("before-{date}"));
+            if target.symlink_metadata().is_ok() {
+                return Err(existing_file_error(&target));
+            }
+
+            let renamed = std::fs::rename(path, &target);
+            renamed.map_err(|error| Failure::refused(format!("failed to rename {}: {error}", path.display())))?;
+            context.ui.info(&format!("Renamed {} to {}.", path.display(), target.display()));
+        }
+        Ok(())
     }
 
     pub(crate) fn find_existing(&self) -> Option<&Path> {
@@ -142,12 +182,23 @@ impl NewCa {
         paths: &PkiPaths,
         valid_for: Span,
     ) -> Result<Self, Failure> {
+        Self::generate_with_client(context, cluster, paths, CLIENT_NAME, valid_for)
+    }
+
+    /// `client_name` is the common name of the client certificate.
+    pub(crate) fn generate_with_client(
+        context: &Context,
+        cluster: &str,
+        paths: &PkiPaths,
+        client_name: &str,
+        valid_for: Span,
+    ) -> Result<Self, Failure> {
         let to_failure = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
         let ca = generate_ca(&format!("etcd {cluster}"), context.now()).map_err(to_failure)?;
         let issuer =
             CertificateAuthority::from_key(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(to_failure)?;
         let terms = Terms { names: &list_client_names(), now: context.now(), valid_for };
-        let client = issuer.issue(CLIENT_NAME, terms).map_err(to_failure)?;
+        let client = issuer.issue(client_name, terms).map_err(to_failure)?;
 
         let certificate = ca.certificate.clone();
         let mut files = NewFiles::default();

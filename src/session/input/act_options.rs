@@ -67,6 +67,11 @@ impl ActOptions {
     pub fn is_dry_run(&self) -> bool {
         self.plan || self.manual || self.plan_out.is_some()
     }
+
+    /// Whether the command may write the files that its plan needs on this machine. A saved plan runs later without it.
+    pub fn may_write_local_files(&self) -> bool {
+        !self.is_dry_run() || self.plan_out.is_some()
+    }
 }
 
 /// Parameters of a runbook, from a command or from `--set`.

@@ -3,7 +3,7 @@
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
-use crate::cluster::host::ClusterConfig;
+use crate::cluster::host::{ClusterConfig, Host};
 use crate::engine::event::RunOutcome;
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::journal_copies::{self, Relation};
@@ -12,6 +12,7 @@ use crate::engine::run::store::{Store, StoredRun};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self};
 use crate::session::bastion::dirs;
+use crate::session::settings::lost_hosts::LostHost;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, query_host};
 
@@ -87,7 +88,7 @@ pub(crate) async fn find_run(
 
     match local.as_deref().map(|local| journal_copies::compare_journals(local, longest.text)) {
         None | Some(Relation::Behind) => Ok(Some(AdoptedRun {
-            stored: restrict_to_inventory(Store::parse_journal(longest.text).map_err(to_failure)?, cluster)?,
+            stored: restrict_to_inventory(context, Store::parse_journal(longest.text).map_err(to_failure)?, cluster)?,
             host_journal: Some(longest.text.to_owned()),
             local_len: local.map_or(0, |local| local.len() as u64),
         })),
@@ -136,8 +137,13 @@ async fn read_journal_copies(
 }
 
 /// Sanitizes a journal from a host, whose administrator could have edited it. Descriptions are regenerated, all hosts
-/// must be in the inventory, and only the inventory's commands can run on this machine.
-fn restrict_to_inventory(mut stored: StoredRun, inventory: &ClusterConfig) -> Result<StoredRun, Failure> {
+/// with steps must be in the inventory, and only the inventory's commands can run on this machine.
+fn restrict_to_inventory(
+    context: &Context,
+    mut stored: StoredRun,
+    inventory: &ClusterConfig,
+) -> Result<StoredRun, Failure> {
+    let lost_hosts = rebuild_lost_hosts(context, &stored, inventory)?;
     let run = &stored.id;
     stored.plan.cluster.clients.clone_from(&inventory.clients);
 
@@ -152,6 +158,7 @@ fn restrict_to_inventory(mut stored: StoredRun, inventory: &ClusterConfig) -> Re
         };
         host.freeze.clone_from(&known.freeze);
     }
+    stored.plan.cluster.hosts.extend(lost_hosts);
 
     stored.plan = stored.plan.regenerate_descriptions().map_err(|reason| {
         Failure::refused(format!("run {run} was started by an incompatible version of etcdops"))
@@ -160,6 +167,26 @@ fn restrict_to_inventory(mut stored: StoredRun, inventory: &ClusterConfig) -> Re
             .hint("resume it with the version that started it")
     })?;
     Ok(stored)
+}
+
+/// The dead hosts of the run that the inventory lacks, so that its guards still test them. Only their addresses are
+/// taken from the journal.
+fn rebuild_lost_hosts(context: &Context, stored: &StoredRun, inventory: &ClusterConfig) -> Result<Vec<Host>, Failure> {
+    let plan = &stored.plan;
+    let mut hosts = Vec::new();
+    for planned in &plan.cluster.hosts {
+        if !plan.dead.contains(&planned.name) || inventory.host(&planned.name).is_some() {
+            continue;
+        }
+
+        let lost = LostHost {
+            name: &planned.name,
+            peer_urls: planned.peer_url.as_slice(),
+            client_urls: planned.client_url.as_slice(),
+        };
+        hosts.extend(lost.to_host(&context.load_host_template(&inventory.name)?, inventory));
+    }
+    Ok(hosts)
 }
 
 /// Fails if a host's journal is ahead of ours or has diverged, which means that another process resumed the run.

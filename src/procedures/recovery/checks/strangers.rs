@@ -3,13 +3,15 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::hint::Hint;
+use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::address::{check_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
 use crate::op::data_dir::DataDirState;
 use crate::op::{Fault, Observations};
-use crate::procedures::recovery::assess::text::{Explanation, GONE_HINT, UNIT_HINT};
+use crate::procedures::recovery::assess::text::{Explanation, GONE_HINT, UNIT_HINT, dead_args};
 use crate::procedures::recovery::assess::{Assessment, DataDirs, History};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -46,6 +48,8 @@ pub const KIND: ConditionKind = ConditionKind::new::<NoUnknownVoters>("strangers
 pub struct UnmanagedVoters {
     /// Without a host in the inventory, each with its peer URLs.
     without_host: Vec<String>,
+    /// The names by which `--dead` finds those voters.
+    names_for_dead: Vec<String>,
     /// Hosts that lack the unit that the inventory names, and may have data.
     without_unit: Vec<String>,
     masked: Vec<MaskedUnit>,
@@ -118,6 +122,7 @@ impl UnmanagedVoters {
 
             let Some(host) = cluster.host_of_member(voter).map(|host| &host.name) else {
                 unmanaged.without_host.push(format!("{} ({})", voter.name, voter.peer_urls.join(", ")));
+                unmanaged.names_for_dead.push(choose_name_for_dead(voter, &voters));
                 continue;
             };
 
@@ -158,7 +163,7 @@ impl UnmanagedVoters {
         let mut hint = Vec::new();
         if !self.without_host.is_empty() {
             reason.push(format!("the inventory has no host for {}", self.without_host.join(" and ")));
-            hint.push(ADD_HOSTS_HINT.to_owned());
+            hint.push(advise_on_missing_hosts(&self.names_for_dead));
         }
         if !self.without_unit.is_empty() {
             reason.push(format!(
@@ -180,9 +185,22 @@ impl UnmanagedVoters {
     }
 }
 
-/// The advice for voters without a host in the inventory.
-const ADD_HOSTS_HINT: &str =
-    "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
+/// Both repairs are on one line, because only the operator knows whether the hosts still exist.
+fn advise_on_missing_hosts(names: &[String]) -> String {
+    let flags = join(dead_args(names));
+    format!("if their hosts are permanently lost, add {flags}; otherwise add them under `hosts:` of the inventory")
+}
+
+/// The member's name, or the machine in its peer URL if that name is ambiguous or cannot be the name of a host.
+fn choose_name_for_dead(voter: &Member, voters: &[&Member]) -> String {
+    let is_unique = voters.iter().filter(|other| other.name == voter.name).count() == 1;
+    if is_unique && check_name("host", &voter.name).is_ok() {
+        return voter.name.clone();
+    }
+
+    let address = voter.peer_urls.iter().find_map(|url| parse_url(url));
+    address.map_or_else(|| voter.name.clone(), |address| address.host)
+}
 
 impl NoUnknownVoters {
     fn find_unmanaged_voters(
@@ -310,6 +328,21 @@ mod tests {
         assert_eq!(loose(Some(&one), &[], &[], &[]), (1, false));
         assert_eq!(loose(Some(&one), &[], &[], &["etcd-2"]), (1, true));
         assert_eq!(loose(Some(&one), &[], &[], &["etcd-3"]), (1, false));
+    }
+
+    #[test]
+    fn voters_without_a_host_can_be_declared_dead_by_name() {
+        let mut backup = members(&[7, 8, 9]);
+        backup[1].name = "default".to_owned();
+        backup[2].name = "default".to_owned();
+
+        let mut found = UnmanagedVoters::default();
+        with_context(|context| {
+            found =
+                UnmanagedVoters::of(context.cluster, &[], &DataDirs::default(), &LastKnownState::default(), &backup);
+        });
+        let hint = found.refusal().unwrap().hint.to_string();
+        assert!(hint.contains("add --dead etcd-7 --dead etcd-8 --dead etcd-9;"), "{hint}");
     }
 
     #[test]
