@@ -29,8 +29,8 @@ facts:
         former_host: ${{ former_host }}
         recovery: ${{ recovery }}
         old_data_to: ${{ old_data_to }}
-  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}
-  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
+  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", backup: "${{ facts.joining.settings_backup }}", size: "${{ size }}"}}}
+  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}", backup: "${{ facts.joining.backup }}"}}}
 # Shows the settings that the new member takes from the cluster.
 briefing: facts.settings
 requires:
@@ -59,7 +59,7 @@ steps:
       # Give a host without TLS settings those of the cluster, and certificates.
       - id: tls
         include: parts/set-up-tls
-        with: {host: "${{ host }}", like: "${{ like }}"}
+        with: {host: "${{ host }}", like: "${{ like }}", backup: "${{ facts.joining.backup }}"}
 
       # Stop and fence an etcd that a package has started, or whose data is sent away.
       - id: stop_unused

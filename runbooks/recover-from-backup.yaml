@@ -57,12 +57,17 @@ steps:
     hosts: ${{ facts.restore.stopped }}
     hold: {config.freeze: {at_most: 8h}}
     steps:
-      # Prepare the hosts that are new to the cluster.
+      # Prepare the hosts that are new to the cluster, or that have lost their settings or files.
       - id: fresh
-        for_each: facts.restore.newcomers
+        for_each: facts.restore.blank
         steps:
           # Give the host its certificates and TLS settings.
-          - {id: tls, include: parts/set-up-tls, with: {host: "${{ item }}"}}
+          - {id: tls, include: parts/set-up-tls, with: {host: "${{ item }}", backup: "${{ backup.name }}"}}
+          # Give it the other settings of the cluster.
+          - id: settings
+            when: item in facts.restore.unconfigured
+            include: parts/restore-settings
+            with: {host: "${{ item }}", restore: "${{ facts.restore }}", size: "${{ 0 if defragment else backup.size }}"}
 
       # Keep clients and Kubernetes stopped until the restored cluster serves.
       - id: clients
@@ -181,7 +186,7 @@ steps:
             include: join-member
             with:
               host: ${{ item }}
-              recovery: {like: "${{ restored[0] }}", size: "${{ backup.size }}", explains_old_data: true}
+              recovery: ${{ facts.restore.for_joins }}
               compacted: ${{ defragment }}
               old_data_to: ${{ facts.restore.old_data_to }}
 

@@ -8,8 +8,10 @@ parameters:
   command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
-  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ joining.like }}", size: "${{ joining.size }}"}}}
-  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ joining.like }}"}}}
+  settings:
+    hosts: ${{ host }}
+    do: {settings.inherit: {like: "${{ joining.like }}", backup: "${{ joining.settings_backup }}", size: "${{ joining.size }}"}}
+  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ joining.like }}", backup: "${{ joining.backup }}"}}}
 requires:
   - cluster: {quorum: "${{ not joining.is_recovery }}"}
   - members:

@@ -45,7 +45,8 @@ requires:
   # Space for the journal on each host that is stopped.
   - disk: {of: "${{ restore.stopped }}", own: 1MiB}
   - clock: {of: "${{ restore.members }}", within: 60s}
-  - certificates: {of: "${{ restore.members }}"}
+  - certificates: {of: "${{ restore.with_own_files }}"}
+  - ca_key: {of: "${{ restore.members }}", backup: "${{ backup }}"}
   - restorable:
       on: ${{ restore.restored }}
       version: ${{ backup.storage_version }}
@@ -54,5 +55,5 @@ requires:
   - recovered_version: {on: "${{ restore.members }}", backup: "${{ backup }}"}
   - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', restore.members) | list }}"}
   - configurable: {of: "${{ restore.newcomers }}", begins: "${{ restore.initial_cluster }}"}
-  - quota: {of: "${{ restore.members }}", above: "${{ 0 if defragment else backup.size }}"}
+  - quota: {of: "${{ restore.with_own_quota }}", above: "${{ 0 if defragment else backup.size }}"}
 steps: []

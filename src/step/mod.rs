@@ -9,6 +9,7 @@ pub mod briefing;
 pub mod checks;
 pub mod condition;
 pub mod deferred;
+pub mod described;
 pub mod effects;
 pub mod explain;
 mod fact;

@@ -56,7 +56,7 @@ const LAYERS: [&str; 43] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 33] = [
+const PURE: [&str; 34] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -71,6 +71,7 @@ const PURE: [&str; 33] = [
     "procedures/maintenance/scheduled_defrag",
     "procedures/backup/choice",
     "procedures/backup/naming",
+    "procedures/backup/rebuild",
     "procedures/backup/retention",
     "procedures/backup/off_site_choice",
     "procedures/backup/space",

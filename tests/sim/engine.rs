@@ -1,5 +1,6 @@
 //! The engine in the simulated world, with the helpers that its tests share. `safety.rs` sweeps every runbook.
 
+mod blank_hosts;
 mod converge;
 mod corrupt_alarm;
 mod custom_runbooks;

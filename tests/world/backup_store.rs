@@ -42,6 +42,12 @@ impl State {
                 return Ok(BackupStoreResponse::Found(found.cloned().map(Box::new)));
             }
             BackupStoreOp::LeasedKeys(_) => return Ok(BackupStoreResponse::Leased(Box::new(self.leased.clone()))),
+            BackupStoreOp::ReadDescription(_) => {
+                return Ok(BackupStoreResponse::Description(Box::new(self.attached.description.clone())));
+            }
+            BackupStoreOp::ListHostFiles(_) => {
+                return Ok(BackupStoreResponse::HostFiles(self.attached.listing.clone()));
+            }
             BackupStoreOp::SampleKeys { backup, revisions } => {
                 let samples = self.key_history_of(&backup.manifest).map(|history| history.sample(revisions));
                 return Ok(BackupStoreResponse::KeySamples(samples.unwrap_or_default().into()));

@@ -190,6 +190,7 @@ impl Builder {
             next_pid: 1000,
             alarms: BTreeSet::new(),
             backups: Shared::default(),
+            attached: std::sync::Arc::default(),
             backup_store_free_space: super::backup_store::FREE_SPACE,
             upload_record: OffSiteRecord::default(),
             compacted: 0,

@@ -70,6 +70,7 @@ impl State {
             HostOp::AppendJournal(_) => self.append_journal(host, op)?,
             HostOp::RenewCertificates(renewal) => self.renew_certificates(host, renewal)?,
             HostOp::MakeCertificates(request) => self.make_certificates(host, request)?,
+            HostOp::PutBackFile(put_back) => self.put_back_file(host, put_back)?,
             HostOp::AppendWal(append) => self.append_wal(host, append)?,
             HostOp::RaiseRevision(raise) => self.raise_revision(host, raise.to)?,
             HostOp::SendData(_) => self.send_data(host, op)?,

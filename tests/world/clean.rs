@@ -58,6 +58,7 @@ impl State {
             sha256: etcdops::base::hash::sha256_hex(format!("old data {data}").as_bytes()),
             form: Form::DataDir,
             keep_damaged: true,
+            hosts: None,
             taken: None,
             source: BackupSource {
                 host: Some(host_name.clone()),

@@ -16,6 +16,7 @@ mod control_plane;
 mod corruption;
 mod data;
 mod data_dir;
+mod described;
 mod disk;
 mod drive;
 mod etcd;

@@ -83,6 +83,7 @@ pub(super) struct State {
     pub(super) alarms: BTreeSet<(u64, String)>,
     /// The backup store, oldest first.
     pub(super) backups: Shared<Vec<StoredBackup>>,
+    pub(super) attached: std::sync::Arc<super::described::Attached>,
     /// In bytes.
     pub(super) backup_store_free_space: u64,
     /// The record of off-site copies.

@@ -313,6 +313,7 @@ impl World {
                 agreement: None,
                 without_quorum: false,
                 v2_members: vec![etcdops::op::v2::V2Member { endpoint: endpoint.clone(), host: None }],
+                hosts: etcdops::op::backup_store::MemberHosts::default(),
                 run: None,
                 step: None,
             };
@@ -360,6 +361,7 @@ impl World {
 
             let fetch = etcdops::op::backup_store::Fetch {
                 keep_damaged: false,
+                hosts: None,
                 name: name.to_owned(),
                 host: host.to_owned(),
                 path: path.clone(),

@@ -1,7 +1,7 @@
 //! The list of all conditions.
 
 use crate::procedures::backup::checks::backup;
-use crate::procedures::certs::checks::{certificates, served, tls_available};
+use crate::procedures::certs::checks::{ca_key, certificates, served, tls_available};
 use crate::procedures::health::checks::health;
 use crate::procedures::keys::checks::{encryption_key, service_address, terminating};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
@@ -70,6 +70,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     clock::KIND,
     certificates::KIND,
     tls_available::KIND,
+    ca_key::KIND,
     version::KIND,
     http::KIND,
     command::KIND,

@@ -10,7 +10,8 @@ use crate::base::printable::escape_line;
 use crate::base::secret::Secret;
 
 /// The attributes that are kept. Others, such as `security.capability`, would let a backup grant privileges.
-const ATTRIBUTES: [&str; 4] = ["SCHILY.acl.", "RHT.security.selinux", "SCHILY.xattr.user.", "SCHILY.xattr.security.selinux"];
+const ATTRIBUTES: [&str; 4] =
+    ["SCHILY.acl.", "RHT.security.selinux", "SCHILY.xattr.user.", "SCHILY.xattr.security.selinux"];
 
 /// The records of a PAX header, which apply to the next entry.
 type Records = Vec<(String, Vec<u8>)>;

@@ -132,9 +132,13 @@ fn keep_pem_blocks(text: &str) -> String {
         let line = written.trim_end();
         if is_marker(line, "-----BEGIN ") {
             written.clone_into(&mut block);
-        } else if block.is_empty() {
             continue;
-        } else if is_marker(line, "-----END ") {
+        }
+        if block.is_empty() {
+            continue;
+        }
+
+        if is_marker(line, "-----END ") {
             kept += &std::mem::take(&mut block);
             kept += written;
         } else if is_base64(line) {

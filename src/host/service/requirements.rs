@@ -43,7 +43,7 @@ pub const REQUIREMENTS: &[Requirement] = &[
     Requirement {
         name: "GNU tar 1.29 or later",
         probe: "tar --sort=name --hole-detection=raw --version",
-        actions: &["backup.copy", "etcd.move_old_data", "etcd.send_data"],
+        actions: &["backup.copy", "etcd.move_old_data", "etcd.send_data", "file.put_back"],
     },
     Requirement { name: "diffutils", probe: "cmp /dev/null /dev/null", actions: &["settings.apply", "etcd.upgrade"] },
 ];

@@ -3,14 +3,14 @@
 //! - Commands: `certs`
 //! - Runbooks: `enable-tls`, `renew-certificates`, `replace-ca`, `retire-ca`
 //! - Actions: `authorities.inspect`, `authorities.replacement`, `authorities.retirement`, `authorities.trust`,
-//!   `certificates.inspect`, `certificates.make`, `certificates.renew`, `certificates.renewal`, `tls.apply`,
-//!   `tls.compare`, `tls.inherit`
-//! - Conditions: `certificates`, `served`, `tls_available`
+//!   `certificates.inspect`, `certificates.make`, `certificates.renew`, `certificates.renewal`, `file.put_back`,
+//!   `tls.apply`, `tls.compare`, `tls.inherit`
+//! - Conditions: `ca_key`, `certificates`, `served`, `tls_available`
 
 pub mod checks;
 pub mod enable;
 pub mod expiry;
-mod inherit;
+pub(crate) mod inherit;
 mod key_pair;
 pub mod listing;
 mod renewal;

@@ -10,12 +10,12 @@ use std::time::Duration;
 use rustls::pki_types::CertificateDer;
 
 use self::signer::{Signer, issuers};
-use crate::cluster::key_places::{key_candidates, list_local_keys};
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, read_private_bytes};
 use crate::base::hash::sha256_hex;
 use crate::base::join::join_all;
 use crate::base::timeouts::Instant;
 use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem, list_client_names};
+use crate::cluster::key_places::{key_candidates, list_local_keys};
 use crate::host::service::ServiceState;
 use crate::op::host::{
     CaKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,

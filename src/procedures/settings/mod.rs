@@ -7,6 +7,7 @@
 
 pub mod change;
 pub mod checks;
+mod described;
 pub mod effective;
 pub(super) mod member;
 mod rules;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
-use crate::procedures::certs::inherit::plan_tls_setup;
+use crate::procedures::certs::inherit::{Obstacle, TlsOrigin, plan_tls_setup};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict};
 
@@ -18,6 +18,9 @@ pub struct TlsAvailable {
     /// As for `tls.inherit`.
     #[serde(default)]
     pub like: Option<String>,
+    /// As for `tls.inherit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::new::<TlsAvailable>("tls_available");
@@ -33,11 +36,16 @@ impl Condition for TlsAvailable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
+        let origin = TlsOrigin { like: self.like.as_deref(), backup: self.backup.as_deref() };
         let mut issued = 0;
         for host in &self.of {
             let context = StepContext { host: context.cluster.host(host), ..*context };
-            let setup = plan_tls_setup(&context, self.like.as_deref(), observations)?;
-            issued += setup.map_or(0, |setup| setup.files.certificates.len());
+            match plan_tls_setup(&context, origin, observations) {
+                Ok(setup) => issued += setup.map_or(0, |setup| setup.files.certificates.len()),
+                // The condition `ca_key` of the restore has refused the plan.
+                Err(Obstacle::LostCaKey(_)) => {}
+                Err(Obstacle::Other(refusal)) => return Err(refusal),
+            }
         }
         Ok(format!("certificates to issue: {issued}"))
     }

@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use indexmap::IndexMap;
+use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 
-use super::names::{InheritedNames, MemberCertificate, inherit_names};
+use super::names::{InheritedNames, MemberCertificate, inherit_described_names, inherit_names};
 use super::source::{CA_FILES, KEY_PAIRS, Source, read_value};
-use super::{Side, refusal};
-use crate::base::hint::{Hint, same_command};
+use super::{Obstacle, Side, refusal};
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
 use crate::cluster::certificate::{Certificate, build_chain, chains_to, decode_pem, encode_pem, is_issued_by};
+use crate::cluster::description::HostDescription;
 use crate::cluster::inventory::address::parse_url;
+use crate::etcd_files::host_files::ListedFile;
 use crate::host::settings::ConfigState;
 use crate::op::host::{CaKey, PemFiles};
 use crate::op::{self, Observations};
@@ -76,7 +79,7 @@ struct Planner<'a> {
     context: &'a StepContext<'a>,
     source: &'a Source<'a>,
     observations: &'a Observations,
-    /// The files on the new host.
+    /// The files on the new host, once those of the backup are put back.
     own: &'a PemFiles,
     /// The content of the source's files, by flag.
     theirs: BTreeMap<&'a str, &'a str>,
@@ -94,8 +97,9 @@ impl Files {
         context: &StepContext<'_>,
         source: &Source<'_>,
         settings: &BTreeMap<String, String>,
+        put_back: &[ListedFile],
         observations: &Observations,
-    ) -> Result<Self, Unmet> {
+    ) -> Result<Self, Obstacle> {
         let paths: Vec<(&String, &String)> = settings.iter().filter(|(flag, _)| flag.ends_with("-file")).collect();
         if paths.is_empty() {
             return Ok(Self::default());
@@ -109,11 +113,18 @@ impl Files {
             needed.inherited = find_inherited_names(context, source, &needed.flag, &flags, observations);
         }
         let theirs = read_source_files(source, &flags, observations)?;
+
+        let mut own = own?.clone();
+        for file in put_back {
+            own.missing.retain(|path| *path != file.path);
+            own.certificates.insert(file.path.clone(), file.certificates.clone());
+        }
+
         let mut planner = Planner {
             context,
             source,
             observations,
-            own: own?,
+            own: &own,
             theirs,
             files: Self::default(),
             conflicts: Vec::new(),
@@ -136,11 +147,18 @@ impl Files {
 }
 
 fn read_source_files<'a>(
-    source: &Source<'_>,
+    source: &Source<'a>,
     flags: &[&'a str],
     observations: &'a Observations,
 ) -> Result<BTreeMap<&'a str, &'a str>, Unmet> {
-    let (Some(host), Some(config)) = (source.hosts.first(), source.config) else { return Ok(BTreeMap::new()) };
+    if let Some(predecessor) = source.predecessor {
+        let HostDescription { certificates, trusted, .. } = predecessor.description;
+        let own = certificates.iter().map(|(flag, own)| (flag.as_str(), own.pem.as_str()));
+        let trusted = trusted.iter().map(|(flag, trusted)| (flag.as_str(), trusted.pem.as_str()));
+        return Ok(own.chain(trusted).filter(|(_, pem)| !decode_pem(pem).is_empty()).collect_map());
+    }
+
+    let (Some(host), Some(config)) = (source.hosts.first(), &source.config) else { return Ok(BTreeMap::new()) };
     read_files(host, config, flags, observations)
 }
 
@@ -178,11 +196,13 @@ fn find_inherited_names(
             addresses: service.start_environment.addresses.clone(),
         })
     };
-    let members: Vec<MemberCertificate> = source.hosts.iter().filter_map(read).collect();
-
     let service = observations.service(context.host_name()).ok();
-    let addresses = service.and_then(|service| service.start_environment.addresses.as_deref());
-    let mut inherited = inherit_names(&members, addresses.unwrap_or_default());
+    let addresses = service.and_then(|service| service.start_environment.addresses.as_deref()).unwrap_or_default();
+
+    let mut inherited = match source.described.filter(|_| source.predecessor.is_some()) {
+        Some(described) => inherit_described_names(described.cluster, flag, context.host_name(), addresses),
+        None => inherit_names(&source.hosts.iter().filter_map(read).collect::<Vec<_>>(), addresses),
+    };
     inherited.names.extend(list_cluster_names(context));
     inherited
 }
@@ -291,15 +311,17 @@ impl Planner<'_> {
             return Some(format!("is not valid for {name}"));
         }
 
-        let trusted = decode_pem(self.theirs.get("peer-trusted-ca-file").filter(|_| needed.flag.starts_with("peer-"))?);
+        let is_comparable = needed.flag.starts_with("peer-") && !self.source.replaces_ca;
+        let trusted = decode_pem(self.theirs.get("peer-trusted-ca-file").filter(|_| is_comparable)?);
         let is_trusted = trusted.iter().any(|ca| chains_to(pem, ca, &[]) || decode_pem(pem).contains(ca));
         (!is_trusted).then(|| format!("was issued by {}, which the members do not trust", certificate.issuer))
     }
 
     /// Finds the key of the CA that issued the source's certificate for this flag.
     fn find_issuer(&self, flag: &str) -> Result<Issuer, String> {
-        let model = self.theirs.get(flag).copied();
-        let known: Vec<_> = self.theirs.values().flat_map(|pem| decode_pem(pem)).collect();
+        let model = self.theirs.get(flag).copied().filter(|_| !self.source.replaces_ca);
+        let mut known: Vec<_> = self.theirs.values().flat_map(|pem| decode_pem(pem)).collect();
+        known.extend(self.source.described.iter().flat_map(|described| described.cluster.list_cas()));
         let leaf = model.and_then(|pem| decode_pem(pem).into_iter().next());
         let chain = leaf.map_or_default(|leaf| build_chain(&leaf, &known).split_off(1));
 
@@ -313,13 +335,26 @@ impl Planner<'_> {
             return Ok(Issuer { chain: found.pem.clone(), key: found.key.clone() });
         }
 
-        let chain = encode_pem(&chain);
-        let find = op::FindCa(CaKey { key: None, certificate: Some(chain.clone()) });
-        let results = self.observations.query_hosts(self.source.hosts.iter().copied(), &find);
-        if let Some(found) = results.iter().find_map(|(_, found)| found.ok()) {
-            return Ok(Issuer { chain, key: found.key.clone() });
+        // The search includes this machine, whichever host it begins on.
+        let hosts =
+            if self.source.hosts.is_empty() { vec![self.context.host_name()] } else { self.source.hosts.clone() };
+        let find = op::FindCa(CaKey { key: None, certificate: Some(encode_pem(&chain)) });
+        let results = self.observations.query_hosts(hosts, &find);
+
+        let found = results.iter().find_map(|(_, found)| Some(found.ok()?.key.clone()));
+        match found.or_else(|| self.find_saved_key(&chain)) {
+            Some(key) => Ok(Issuer { chain: encode_pem(&chain), key }),
+            None => {
+                Err(results.iter().find_map(|(_, found)| found.err()).map_or_default(|error| error.message.clone()))
+            }
         }
-        Err(results.iter().find_map(|(_, found)| found.err()).map_or_default(|error| error.message.clone()))
+    }
+
+    /// The location of a CA key in the host files of the backup.
+    fn find_saved_key(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
+        let described = self.source.described?;
+        let key = described.list_files()?.ca_keys.iter().find(|key| chain.contains(&key.ca))?;
+        Some(key.locate_in(described.name()))
     }
 
     fn describe_certificate(&self, needed: &Needed) -> String {
@@ -334,8 +369,29 @@ impl Planner<'_> {
         parts.join(" ")
     }
 
-    fn plan_bundle(&mut self, flag: &str, path: &str) {
+    /// The CAs that the members trust for this flag. A CA that has only issued the certificates of clients stays trusted
+    /// when that of the members is replaced.
+    fn list_trusted_cas(&self, flag: &str) -> Option<String> {
         let theirs = self.theirs.get(flag).copied();
+        let local = self.files.certificates.values().next().map(|issuance| issuance.ca.as_str());
+        if self.source.config.is_none() {
+            return local.map(str::to_owned);
+        }
+        let Some(described) = self.source.described.filter(|_| self.source.replaces_ca) else {
+            return theirs.map(str::to_owned);
+        };
+
+        let known = described.cluster.list_cas();
+        let issuers = described.cluster.list_issuers();
+        let replaced: Vec<_> = issuers.iter().flat_map(|issuer| build_chain(issuer, &known)).collect();
+        let mut kept = theirs.map_or_default(decode_pem);
+        kept.retain(|ca| !replaced.contains(ca));
+        Some(format!("{}{}", local?, encode_pem(&kept)))
+    }
+
+    fn plan_bundle(&mut self, flag: &str, path: &str) {
+        let theirs = self.list_trusted_cas(flag);
+        let theirs = theirs.as_deref();
         if let Some(own) = self.own.get(path) {
             let own = decode_pem(own);
             let fits = theirs.map_or(!own.is_empty(), |pem| decode_pem(pem).iter().all(|ca| own.contains(ca)));
@@ -349,8 +405,7 @@ impl Planner<'_> {
             return;
         }
 
-        let issuer = self.files.certificates.values().next().filter(|_| self.source.config.is_none());
-        match theirs.or(issuer.map(|issuance| issuance.ca.as_str())) {
+        match theirs {
             Some(pem) => {
                 let content = encode_pem(&decode_pem(pem));
                 self.files.bundles.insert(flag.to_owned(), Bundle { path: path.to_owned(), content });
@@ -359,14 +414,12 @@ impl Planner<'_> {
         }
     }
 
-    fn finish(self) -> Result<Files, Unmet> {
+    fn finish(self) -> Result<Files, Obstacle> {
         let host = self.context.host_name();
         if !self.conflicts.is_empty() {
             let detail = format!("on {host}, {}. etcdops overwrites no certificate or key", self.conflicts.join(". "));
-            return Err(refusal(
-                detail,
-                Hint::repair(format!("correct or remove these files on {host}")).and_run(same_command()),
-            ));
+            let hint = Hint::repair(format!("correct or remove these files on {host}")).and_run(same_command());
+            return Err(refusal(detail, hint).into());
         }
         if self.missing.is_empty() {
             return Ok(self.files);
@@ -374,12 +427,16 @@ impl Planner<'_> {
 
         let provide = Hint::repair(format!("put these files on {host}")).and_run(same_command()) + ":";
         let provide = provide.line(self.missing.join("\n"));
-        Err(match self.key_error {
-            Some(reason) => refusal(
-                format!("cannot issue a certificate for {host}: {reason}"),
-                Hint::repair("set `tls.ca_key` in the inventory to the CA's key, as FILE or HOST:FILE").or(provide),
-            ),
-            None => refusal(format!("{host} lacks files that etcdops cannot create"), provide),
-        })
+        let Some(reason) = self.key_error else {
+            return Err(refusal(format!("{host} lacks files that etcdops cannot create"), provide).into());
+        };
+
+        let detail = format!("cannot issue a certificate for {host}: {reason}");
+        let name_key = Hint::repair("set `tls.ca_key` in the inventory to the CA's key, as FILE or HOST:FILE");
+        if self.source.is_restore && self.source.hosts.is_empty() {
+            let replace = Hint::when("if the CA key is lost", etcdops("recover").args(["--from-backup", "--new-ca"]));
+            return Err(Obstacle::LostCaKey(refusal(detail, name_key.or(replace).or(provide))));
+        }
+        Err(refusal(detail, name_key.or(provide)).into())
     }
 }

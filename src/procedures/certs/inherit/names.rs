@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crate::cluster::description::{ClusterDescription, HostDescription};
+use crate::cluster::inventory::address::{check_server_name, parse_url};
+
 /// The certificate of an existing member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberCertificate {
@@ -48,6 +51,30 @@ pub(super) fn inherit_names(members: &[MemberCertificate], addresses: &[IpAddr])
     inherited
 }
 
+/// Like [`inherit_names`], for the certificates of `flag` that a backup describes. A host that has been reinstalled also
+/// gets its own names back, except for addresses that it no longer has.
+pub(super) fn inherit_described_names(
+    cluster: &ClusterDescription,
+    flag: &str,
+    host: &str,
+    addresses: &[IpAddr],
+) -> InheritedNames {
+    let read =
+        |(name, description): (&String, &HostDescription)| MemberCertificate::from_description(name, description, flag);
+    let members: Vec<MemberCertificate> = cluster.hosts.iter().filter_map(read).collect();
+    let mut inherited = inherit_names(&members, addresses);
+
+    let Some(own) = cluster.hosts.get_key_value(host).and_then(read) else { return inherited };
+    for name in &own.names {
+        let address = name.parse::<IpAddr>().ok().filter(|_| own.identifies_host(name));
+        if address.is_none_or(|address| addresses.contains(&address)) {
+            inherited.lacks_address &= address.is_none();
+            inherited.names.insert(name.clone());
+        }
+    }
+    inherited
+}
+
 /// Two certificates are enough, so that one member that lacks a name does not keep it from all later ones.
 fn list_shared_names(members: &[MemberCertificate]) -> BTreeSet<String> {
     if let [only] = members {
@@ -64,6 +91,21 @@ fn list_shared_names(members: &[MemberCertificate]) -> BTreeSet<String> {
 }
 
 impl MemberCertificate {
+    fn from_description(host: &str, description: &HostDescription, flag: &str) -> Option<Self> {
+        let is_name =
+            |name: &&String| check_server_name(name.trim_start_matches("*.")).is_ok() || name.parse::<IpAddr>().is_ok();
+        let urls = description.setting("initial-advertise-peer-urls").unwrap_or_default().split(',');
+        let mut host_names: Vec<String> = urls.filter_map(|url| Some(parse_url(url)?.host)).collect();
+        host_names.push(host.to_owned());
+        host_names.extend(description.setting("name").map(str::to_owned));
+
+        Some(Self {
+            names: description.certificates.get(flag)?.names.iter().filter(is_name).cloned().collect(),
+            host_names,
+            addresses: description.addresses.as_ref().map(|addresses| addresses.iter().copied().collect()),
+        })
+    }
+
     /// Whether a name belongs to this host alone. No other host may get a certificate for it.
     fn identifies_host(&self, name: &str) -> bool {
         if let Ok(address) = name.parse::<IpAddr>() {

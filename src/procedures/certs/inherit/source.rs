@@ -1,16 +1,23 @@
-//! Chooses the host whose TLS settings are copied, and adapts them to the new host.
+//! Chooses the host, or the description of a host, whose TLS settings are copied, and adapts them to the new host.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use super::{Side, refusal};
+use super::saved::has_new_local_ca;
+use super::{Side, TlsOrigin, refusal};
 use crate::base::hint::{Hint, same_command};
 use crate::base::humanize::and_list;
+use crate::base::printable::escape_line;
 use crate::base::sort::StableSort;
+use crate::cluster::certificate::Certificate;
+use crate::cluster::description::HostDescription;
+use crate::etcd_files::host_files::{ListedFile, is_pem_path};
 use crate::host::service::ServiceState;
-use crate::host::settings::{ConfigState, is_true};
+use crate::host::settings::{ConfigState, Setting, SettingFrom, is_true};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::Unmet;
+use crate::step::described::{Described, Predecessor};
 
 /// The flags for a certificate and its private key. Like the next two lists, they exist on both sides.
 pub(super) const KEY_PAIRS: [(&str, &str); 2] = [("cert-file", "key-file"), ("client-cert-file", "client-key-file")];
@@ -28,16 +35,46 @@ const PEER_OPTIONS: [&str; 5] = [
 const CLIENT_OPTIONS: [&str; 2] = ["client-crl-file", "client-cert-allowed-hostname"];
 const COMMON_OPTIONS: [&str; 4] = ["cipher-suites", "tls-min-version", "tls-max-version", "self-signed-cert-validity"];
 
+#[derive(Default)]
 pub(super) struct Source<'a> {
     /// The first host supplies the settings, and any of them may have the CA key.
     pub(super) hosts: Vec<&'a str>,
-    /// `None`: no host with TLS settings is left, so the settings are those of a new cluster.
-    pub(super) config: Option<&'a ConfigState>,
+    /// `None`: neither a host nor the backup has TLS settings, so they are those of a new cluster.
+    pub(super) config: Option<Arc<ConfigState>>,
+    pub(super) is_restore: bool,
+    /// The backup of that restore, if it has a description.
+    pub(super) described: Option<Described<'a>>,
+    /// Set if the settings are from that description.
+    pub(super) predecessor: Option<Predecessor<'a>>,
+    /// The CA of the inventory replaces those that have issued the predecessor's certificates.
+    pub(super) replaces_ca: bool,
 }
 
 impl<'a> Source<'a> {
     /// Returns `None` if the members use no TLS on these sides.
     pub(super) fn find(
+        context: &StepContext<'a>,
+        origin: TlsOrigin<'a>,
+        sides: &[Side],
+        observations: &'a Observations,
+    ) -> Result<Option<Self>, Unmet> {
+        let Some(mut source) = Self::find_host(context, origin.like, sides, observations)? else { return Ok(None) };
+        source.is_restore = origin.backup.is_some();
+        source.described = origin.backup.and_then(|backup| Described::find(observations, backup));
+
+        if let Some(described) = source.described.filter(|_| source.hosts.is_empty()) {
+            let predecessor = described.find_predecessor(context.host_name());
+            let config = to_config(predecessor.description);
+            if sides.iter().any(|side| side.is_configured(&config)) {
+                source.config = Some(Arc::new(config));
+                source.predecessor = Some(predecessor);
+                source.replaces_ca = has_new_local_ca(context, described, observations);
+            }
+        }
+        Ok(Some(source))
+    }
+
+    fn find_host(
         context: &StepContext<'a>,
         like: Option<&'a str>,
         sides: &[Side],
@@ -68,7 +105,7 @@ impl<'a> Source<'a> {
         // Only now, because unreachable hosts delay the plan.
         let others = context.cluster.hosts.iter().map(|host| host.name.as_str()).filter(is_other);
         let source = Self::pick(&inspect_hosts(others, observations)?, sides);
-        Ok(Some(source.unwrap_or(Self { hosts: Vec::new(), config: None })))
+        Ok(Some(source.unwrap_or_default()))
     }
 
     fn pick(services: &[(&'a str, &'a ServiceState)], sides: &[Side]) -> Option<Self> {
@@ -80,7 +117,26 @@ impl<'a> Source<'a> {
         usable.stable_sort_by_key(|(_, service)| (std::cmp::Reverse(count_sides(service)), service.changes.fenced));
 
         let &(_, first) = usable.first()?;
-        Some(Self { hosts: usable.iter().map(|(host, _)| *host).collect(), config: Some(&first.config) })
+        let hosts = usable.iter().map(|(host, _)| *host).collect();
+        Some(Self { hosts, config: Some(first.config.clone()), ..Self::default() })
+    }
+
+    /// The host that has or had the settings.
+    fn name(&self) -> Option<&'a str> {
+        self.hosts.first().copied().or(self.predecessor.map(|predecessor| predecessor.name))
+    }
+
+    pub(super) fn describe(&self) -> Option<String> {
+        match self.predecessor.zip(self.described) {
+            Some((predecessor, described)) => Some(predecessor.describe_origin(described.backup)),
+            None => self.name().map(str::to_owned),
+        }
+    }
+
+    pub(super) fn list_replaced_cas(&self) -> Vec<String> {
+        let issuers = self.described.filter(|_| self.replaces_ca).map_or_default(|from| from.cluster.list_issuers());
+        let issuers = issuers.iter().filter_map(|issuer| Certificate::from_der(issuer));
+        issuers.map(|issuer| format!("`{}`", escape_line(&issuer.subject))).collect()
     }
 
     /// The settings for the context's host, whose configuration is `own`, and warnings.
@@ -89,23 +145,30 @@ impl<'a> Source<'a> {
         context: &StepContext<'_>,
         own: &ConfigState,
         sides: &[Side],
+        put_back: &[ListedFile],
     ) -> Result<(BTreeMap<String, String>, Vec<String>), Unmet> {
         let host = context.host_name();
-        let (Some(source), Some(config)) = (self.hosts.first(), self.config) else {
+        let (Some(source), Some(config)) = (self.name(), self.config.as_deref()) else {
             let warning = "No host with TLS settings is reachable. Hosts that lack them get the defaults.".to_owned();
             return Ok((list_default_settings(context, sides), vec![warning]));
         };
 
         let mut settings = BTreeMap::new();
         for side in sides.iter().filter(|side| side.is_configured(config)) {
-            copy_side(config, *side, source, host, &mut settings);
+            copy_side(config, *side, source, host, put_back, &mut settings);
         }
         let skipped = copy_options(config, own, sides, &mut settings);
+        if self.replaces_ca {
+            // The lists revoke certificates of the old CA.
+            settings.retain(|flag, _| !flag.ends_with("crl-file"));
+        }
 
-        let is_lasting = |path: &str| path.starts_with('/') && !path.starts_with("/run/");
-        if let Some((flag, path)) = settings.iter().find(|(flag, path)| flag.ends_with("-file") && !is_lasting(path)) {
-            let hint = Hint::repair(format!("configure TLS on {host} by hand")).and_run(same_command());
-            return Err(refusal(format!("{flag} on {source} is {path}, which is relative or temporary"), hint));
+        let source = self.describe().unwrap_or_default();
+        for (flag, value) in &settings {
+            if let Some(fault) = self.find_fault(flag, value) {
+                let hint = Hint::repair(format!("configure TLS on {host} by hand")).and_run(same_command());
+                return Err(refusal(format!("{flag} on {source} is {}, which {fault}", escape_line(value)), hint));
+            }
         }
 
         let mut warnings = Vec::new();
@@ -117,6 +180,32 @@ impl<'a> Source<'a> {
         }
         Ok((settings, warnings))
     }
+
+    /// Why the value cannot be written to another host. One from a backup may be forged.
+    fn find_fault(&self, flag: &str, value: &str) -> Option<&'static str> {
+        let is_path = flag.ends_with("-file");
+        if is_path && (!value.starts_with('/') || value.starts_with("/run/")) {
+            return Some("is relative or temporary");
+        }
+        self.predecessor?;
+
+        if is_path {
+            return (!is_pem_path(value)).then_some("is not the usual name of a certificate or key");
+        }
+        let is_plain = |letter: char| letter.is_alphanumeric() || " -_.,:*".contains(letter);
+        (!value.chars().all(is_plain)).then_some("has special characters")
+    }
+}
+
+/// The described settings as flags.
+fn to_config(description: &HostDescription) -> ConfigState {
+    let mut config = ConfigState::default();
+    for (name, sourced) in description.settings.iter().flatten().filter(|(name, _)| *name != "config-file") {
+        if let Some(value) = &sourced.value {
+            config.settings.insert(name.clone(), Setting { value: value.clone(), from: SettingFrom::Flag });
+        }
+    }
+    config
 }
 
 /// The services of the reachable hosts. Fails until all were queried, so that the caller requests nothing else.
@@ -137,7 +226,14 @@ pub(super) fn is_on(config: &ConfigState, flag: &str) -> bool {
     config.setting_for(flag).is_some_and(|setting| is_true(&setting.value, &setting.from))
 }
 
-fn copy_side(config: &ConfigState, side: Side, source: &str, host: &str, settings: &mut BTreeMap<String, String>) {
+fn copy_side(
+    config: &ConfigState,
+    side: Side,
+    source: &str,
+    host: &str,
+    put_back: &[ListedFile],
+    settings: &mut BTreeMap<String, String>,
+) {
     for flag in SWITCHES.map(|name| side.flag(name)) {
         if is_on(config, &flag) {
             settings.insert(flag, "true".to_owned());
@@ -158,7 +254,8 @@ fn copy_side(config: &ConfigState, side: Side, source: &str, host: &str, setting
         let belongs_to_other = |(flag, path): (&String, &String)| {
             *path == key && settings.get(&flag.replace("key-file", "cert-file")) != Some(&cert)
         };
-        if key == cert || settings.iter().any(belongs_to_other) {
+        let is_new = !put_back.iter().any(|file| file.path == cert);
+        if is_new && (key == cert || settings.iter().any(belongs_to_other)) {
             key = format!("{cert}.key");
         }
         settings.extend([(cert_flag, cert), (key_flag, key)]);

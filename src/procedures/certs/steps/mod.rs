@@ -8,6 +8,7 @@ pub mod certificates_inspect;
 pub mod certificates_make;
 pub mod certificates_renew;
 pub mod certificates_renewal;
+pub mod file_put_back;
 mod inspect_each;
 pub mod tls_apply;
 pub mod tls_compare;
@@ -21,6 +22,7 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     certificates_make::KIND,
     certificates_renew::KIND,
     certificates_renewal::KIND,
+    file_put_back::KIND,
     tls_apply::KIND,
     tls_compare::KIND,
     tls_inherit::KIND,

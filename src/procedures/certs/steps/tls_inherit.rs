@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::certificates_make::list_names;
+use super::file_put_back::FilePutBack;
+use crate::base::printable::escape_line;
 use crate::op::Observations;
-use crate::procedures::certs::inherit::{Bundle, Issuance, TlsSetup, plan_tls_setup};
+use crate::procedures::certs::inherit::{Bundle, Issuance, TlsOrigin, TlsSetup, plan_tls_setup};
 use crate::step::briefing::Briefing;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
@@ -19,16 +21,22 @@ pub struct TlsInherit {
     /// The host whose settings to copy. Default: a member, or else any host with TLS settings.
     #[schemars(extend("x-host" = true))]
     pub like: Option<String>,
+    /// The backup that the plan restores. Its host files replace missing ones, and its description supplies the settings
+    /// if no host has any.
+    pub backup: Option<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::fact_on_hosts::<TlsInherit>("tls.inherit");
 
 #[derive(Debug, Default, Serialize, schemars::JsonSchema)]
 pub struct InheritedTls {
-    /// The host lacks TLS settings.
+    /// The host lacks TLS settings, or files that the backup has.
     needed: bool,
     /// The `settings` for `etcd.configure`.
     set: BTreeMap<String, String>,
+    /// The parameters of `file.put_back` for each missing directory and file, by their position.
+    #[schemars(with = "Value")]
+    put_back: BTreeMap<String, FilePutBack>,
     /// The CA files to write by flag, each with `path` and `content`.
     #[schemars(with = "Value")]
     bundles: BTreeMap<String, Bundle>,
@@ -47,7 +55,8 @@ impl Fact for TlsInherit {
     }
 
     fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<InheritedTls, NotDone> {
-        let setup = match plan_tls_setup(context, self.like.as_deref(), observations) {
+        let origin = TlsOrigin { like: self.like.as_deref(), backup: self.backup.as_deref() };
+        let setup = match plan_tls_setup(context, origin, observations) {
             Ok(Some(setup)) => setup,
             Ok(None) => return Ok(InheritedTls::default()),
             // The condition `tls_available` refuses the plan and gives the reason.
@@ -55,8 +64,17 @@ impl Fact for TlsInherit {
         };
 
         let diff = format_diff(context, &setup);
+        let mut put_back = BTreeMap::new();
+        for (position, file) in setup.put_back.into_iter().enumerate() {
+            let backup = self.backup.clone().unwrap_or_default();
+            let action =
+                FilePutBack { backup, entry: file.entry, path: file.path, is_directory: file.sha256.is_none() };
+            put_back.insert(format!("{position:03}"), action);
+        }
+
         Ok(InheritedTls {
             needed: true,
+            put_back,
             set: setup.settings,
             bundles: setup.files.bundles,
             certificates: setup.files.certificates,
@@ -67,8 +85,19 @@ impl Fact for TlsInherit {
 
 fn format_diff(context: &StepContext<'_>, setup: &TlsSetup) -> Vec<String> {
     let host = context.host_name();
-    let origin = setup.source.as_ref().map_or_default(|source| format!(", to match {source}"));
-    let mut lines = vec![format!("TLS settings on {host}{origin}")];
+    let mut lines = Vec::new();
+    if !setup.put_back.is_empty() {
+        lines.push(format!("Files from the backup on {host}"));
+    }
+    for file in &setup.put_back {
+        let slash = if file.sha256.is_none() { "/" } else { "" };
+        lines.push(format!("+ {}{slash} ({}, {:o})", file.path, escape_line(&file.owner), file.mode));
+    }
+
+    if !setup.settings.is_empty() {
+        let origin = setup.source.as_ref().map_or_default(|source| format!(", to match {source}"));
+        lines.push(format!("TLS settings on {host}{origin}"));
+    }
     lines.extend(setup.settings.iter().map(|(flag, value)| format!("+ {flag}={value}")));
 
     for issuance in setup.files.certificates.values() {

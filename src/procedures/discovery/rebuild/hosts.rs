@@ -194,7 +194,7 @@ fn add_spare(entries: &mut Vec<HostEntry>, name: &str) {
 }
 
 fn write_entries(entries: Vec<HostEntry>, draft: &mut ClusterDraft) {
-    let mut common = entries.first().map(|first| first.shared.clone()).unwrap_or_default();
+    let mut common = entries.first().map_or_default(|first| first.shared.clone());
     common.retain(|key, value| entries.iter().all(|entry| entry.shared.get(key) == Some(&*value)));
 
     for entry in entries {

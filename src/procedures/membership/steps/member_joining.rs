@@ -29,7 +29,7 @@ pub struct MemberJoining {
     #[serde(default)]
     pub former_host: Option<String>,
     /// What is known of the cluster, if earlier steps of this plan restore its quorum: `like`, `size`, and optionally
-    /// `voters` and `explains_old_data`.
+    /// `voters`, `explains_old_data`, `backup` and `has_blank_hosts`.
     #[serde(default)]
     #[schemars(with = "Option<serde_json::Map<String, serde_json::Value>>")]
     pub recovery: Option<Recovery>,
@@ -73,9 +73,19 @@ pub struct Recovery {
     /// The plan of the recovery already says what happens to the old data of the hosts that join.
     #[serde(default)]
     pub explains_old_data: bool,
+    /// The backup that the plan restores.
+    #[serde(default)]
+    pub backup: Option<String>,
+    /// `like` is blank too, so the settings come from that backup.
+    #[serde(default)]
+    pub has_blank_hosts: bool,
 }
 
 impl Recovery {
+    fn find_settings_backup(&self) -> Option<String> {
+        self.backup.clone().filter(|_| self.has_blank_hosts)
+    }
+
     fn list_voters(&self) -> Vec<String> {
         if self.voters.is_empty() { vec![self.like.clone()] } else { self.voters.clone() }
     }
@@ -104,6 +114,10 @@ pub struct Joining {
     is_recovery: bool,
     /// The host whose settings to copy, or none if the members can be asked.
     like: Option<String>,
+    /// The backup that the plan restores, or none.
+    backup: Option<String>,
+    /// That backup if the settings come from its description, or else none.
+    settings_backup: Option<String>,
     /// The size of the database in bytes.
     size: u64,
     /// The hosts of the voters that serve when the member joins.
@@ -184,6 +198,8 @@ impl Fact for MemberJoining {
             max_learners,
             is_recovery: self.is_recovery(),
             like: self.recovery.as_ref().map(|recovery| recovery.like.clone()),
+            backup: self.recovery.as_ref().and_then(|recovery| recovery.backup.clone()),
+            settings_backup: self.recovery.as_ref().and_then(Recovery::find_settings_backup),
             size: self.size,
             voter_hosts: recovered_voters.clone().unwrap_or_else(|| self.voter_hosts.clone()),
             senders: recovered_voters.unwrap_or_else(|| self.peer_hosts.clone()),

@@ -1,5 +1,6 @@
 //! The runbook actions of this procedure. They do no I/O.
 
+mod blank_hosts;
 mod briefing;
 mod builders;
 pub mod cluster_report;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::blank_hosts::{BlankHosts, SettingsOrigin};
 use super::briefing::RecoveryBriefing;
 use super::builders::has_tool;
 use super::leases::{self, LeasePlan};
@@ -27,6 +28,7 @@ use crate::etcd_files::revocation::Revocation;
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
+use crate::procedures::membership::steps::member_joining::Recovery;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
@@ -100,6 +102,21 @@ pub struct RestoreRoles {
     build: bool,
     /// The hosts of `restored` that must be configured.
     newcomers: Vec<String>,
+    /// The hosts of `restored` that get settings, certificates or files first.
+    blank: Vec<String>,
+    /// Those of them that get the cluster's settings.
+    unconfigured: Vec<String>,
+    /// The member whose settings they copy, or none.
+    like: Option<String>,
+    /// The backup if they get the settings in its description instead, or else none.
+    settings_backup: Option<String>,
+    /// The members that get no files from the backup, so that their certificates can be checked now.
+    with_own_files: Vec<String>,
+    /// The members whose quota does not change.
+    with_own_quota: Vec<String>,
+    /// The parameter `recovery` of the joins.
+    #[schemars(with = "Value")]
+    for_joins: Recovery,
     /// The members must start one after another.
     in_turn: bool,
     /// The `initial-cluster` of the new cluster.
@@ -297,6 +314,21 @@ impl<'a> Restoration<'a> {
         self.add_warnings(&mut briefing);
         self.compare_kubernetes_ca(observations, &mut briefing);
 
+        let members: Vec<&str> = self.members().collect();
+        let blank =
+            BlankHosts::find(self.context, &self.remains, self.backup, &members, &self.newcomers(), observations);
+        blank.brief(&mut briefing);
+        let restored = self.without_joiners(self.members());
+        let gets_settings = |host: &&str| blank.origin != SettingsOrigin::Defaults && blank.unconfigured.contains(host);
+        let for_joins = Recovery {
+            like: restored.first().copied().unwrap_or_default().to_owned(),
+            size: self.backup.manifest.size,
+            voters: Vec::new(),
+            explains_old_data: true,
+            backup: Some(self.wanted.backup.clone()),
+            has_blank_hosts: blank.origin == SettingsOrigin::Backup,
+        };
+
         let lease_plan = self.plan_leases(observations)?;
         lease_plan.brief(&mut briefing);
         if let Some(v2) = &self.v2 {
@@ -324,7 +356,7 @@ impl<'a> Restoration<'a> {
         Ok(RestoreRoles {
             members: self.wanted.members.clone(),
             stopped: to_owned_names(self.members().chain(self.others())),
-            restored: to_owned_names(self.without_joiners(self.members())),
+            restored: to_owned_names(restored.iter().copied()),
             joiners: to_owned_names(self.joiners()),
             on_first: self.single_upload.as_ref().map_or_default(|single| format!(" on {}", single.first)),
             other_data: to_owned_names(other_data),
@@ -337,6 +369,13 @@ impl<'a> Restoration<'a> {
             space_hint: suggest_more_space(&leaving),
             build: !all_have_tools,
             newcomers: to_owned_names(self.without_joiners(self.newcomers())),
+            blank: to_owned_names(restored.iter().copied().filter(|host| blank.needs_preparation(host))),
+            unconfigured: to_owned_names(restored.iter().copied().filter(gets_settings)),
+            like: blank.origin.member().map(str::to_owned),
+            settings_backup: for_joins.backup.clone().filter(|_| for_joins.has_blank_hosts),
+            with_own_files: to_owned_names(self.members().filter(|host| !blank.gets_files(host))),
+            with_own_quota: to_owned_names(self.members().filter(|host| !gets_settings(host))),
+            for_joins,
             in_turn: self.must_start_in_turn(),
             initial_cluster: entries.join(","),
             bump: self.revisions.bump,

@@ -137,7 +137,7 @@ impl RecoveryFull {
 
         // The checks of the start refuse a source whose data cannot be read.
         let size = observations.query_host(source, op::ReadDataDir).map_or(0, |data_dir| data_dir.db_size);
-        Some(Recovery { like: source.clone(), size, voters: self.list_remaining(), explains_old_data: false })
+        Some(Recovery { like: source.clone(), size, voters: self.list_remaining(), ..Recovery::default() })
     }
 
     /// A former member that starts between the move of its data and its new configuration would bootstrap a cluster.

@@ -13,9 +13,11 @@ use crate::host::settings::understood::Known;
 use crate::host::settings::{catalog, quota};
 use crate::op::{self, Observations};
 use crate::procedures::settings::change::Change;
+use crate::procedures::settings::described::{ChosenSettings, choose_settings};
 use crate::procedures::settings::effective::{Inspected, Source, group_of, on_member, preferred};
 use crate::procedures::settings::member::{MemberChange, RETENTION};
 use crate::step::briefing::Briefing;
+use crate::step::described::Described;
 use crate::step::{ActionKind, Fact, NotDone, StepContext};
 
 /// Computes the edits that give a joining member the cluster's quota, compaction and request limits. Read-only.
@@ -26,6 +28,9 @@ pub struct SettingsInherit {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub like: Option<String>,
+    /// Take all settings that the host does not set from the description in this backup instead.
+    #[serde(default)]
+    pub backup: Option<String>,
     /// The size of the database. A quota that is not above it is never copied.
     #[schemars(extend("x-bytes" = true))]
     pub size: u64,
@@ -72,16 +77,12 @@ impl SettingsInherit {
             })
             .collect()
     }
-}
 
-impl Fact for SettingsInherit {
-    type Output = InheritedSettings;
-
-    fn describe_query(&self, _context: &StepContext<'_>) -> String {
-        "compare the settings with those of the cluster".to_owned()
-    }
-
-    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<InheritedSettings, NotDone> {
+    fn copy_from_members(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<ChosenSettings, NotDone> {
         let host = context.host_name();
         let sources = self.sources(context, observations);
 
@@ -121,10 +122,33 @@ impl Fact for SettingsInherit {
             warnings.push(format!("{host} keeps its own {}. The members' values cannot be read.", and_list(&unknown)));
         }
 
+        Ok(ChosenSettings { change, warnings })
+    }
+}
+
+impl Fact for SettingsInherit {
+    type Output = InheritedSettings;
+
+    fn describe_query(&self, _context: &StepContext<'_>) -> String {
+        "compare the settings with those of the cluster".to_owned()
+    }
+
+    fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<InheritedSettings, NotDone> {
+        let host = context.host_name();
+        let described = self.backup.as_deref().and_then(|backup| Described::find(observations, backup));
+        let ChosenSettings { change, warnings } = match described {
+            Some(described) => {
+                let unchanged = Change::default();
+                choose_settings(&MemberChange::of(context, host, &unchanged, observations)?, described, observations)
+            }
+            None => self.copy_from_members(context, observations)?,
+        };
+
         let member = MemberChange::of(context, host, &change, observations)?;
         let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
         if !lines.is_empty() {
-            lines.insert(0, format!("{files} on {host}, to match the cluster"));
+            let origin = described.map(|described| described.find_predecessor(host).describe_origin(described.backup));
+            lines.insert(0, format!("{files} on {host}, to match {}", origin.as_deref().unwrap_or("the cluster")));
         }
 
         let wanted = member.wanted();

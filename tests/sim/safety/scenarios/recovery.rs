@@ -26,6 +26,35 @@ fn wipe(world: &World, hosts: RangeInclusive<usize>) {
     }
 }
 
+const ENV_FILE: &str = "/etc/default/etcd";
+const TOKEN_KEY: &str = "/etc/etcd/jwt.key";
+
+/// Takes a backup of members with a quota and a key for JWTs, and reinstalls their hosts.
+fn reinstall_hosts(world: &World, size: usize) {
+    let settings = format!("ETCD_QUOTA_BACKEND_BYTES=8589934592\nETCD_AUTH_TOKEN=jwt,priv-key={TOKEN_KEY}\n");
+    for host in (1..=size).map(host) {
+        world.write_file(&host, TOKEN_KEY, "a key");
+        world.write_file(&host, ENV_FILE, &(world.read_file(&host, ENV_FILE).unwrap() + &settings));
+        world.allow_quorum_loss();
+        world.stop_etcd(&host);
+        world.start_etcd(&host);
+        world.advance(SETTLE_TIME);
+    }
+
+    world.take_backup(BACKUP);
+    world.describe_backups(true);
+    for host in (1..=size).map(host) {
+        world.reinstall(&host);
+    }
+}
+
+fn check_settings_are_back(world: &World) -> Option<String> {
+    let settings = world.read_file("etcd-1", ENV_FILE).unwrap_or_default();
+    let has_key = world.read_file("etcd-1", TOKEN_KEY).is_some();
+    let is_back = has_key && settings.contains("8589934592") && settings.contains(TOKEN_KEY);
+    (!is_back).then(|| format!("etcd-1 has the key: {has_key}, and these settings: {settings}"))
+}
+
 /// Old data is moved off a host in the same way on all versions, so one version is enough.
 const NEWEST: Version = Version::new(3, 7, 3);
 
@@ -94,6 +123,15 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                     world.take_backup(BACKUP);
                     wipe(world, 1..=size);
                 },
+                ..DEFAULT
+            },
+            Variant {
+                label: "onto reinstalled hosts",
+                sizes: &[1, 3],
+                applies_to: |_, version| version == NEWEST,
+                agent: false,
+                prepare: reinstall_hosts,
+                check_end: check_settings_are_back,
                 ..DEFAULT
             },
             Variant {
