@@ -16,6 +16,8 @@ parameters:
 let:
   # While no member responds, the recovery names a host whose settings to copy.
   like: ${{ recovery.like if recovery else none }}
+  backup: ${{ recovery.backup | default(none) if recovery else none }}
+  settings_backup: ${{ recovery.settings_backup | default(none) if recovery else none }}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   # See: etcdops runbooks reference member.joining
@@ -29,8 +31,8 @@ facts:
         former_host: ${{ former_host }}
         recovery: ${{ recovery }}
         old_data_to: ${{ old_data_to }}
-  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", backup: "${{ facts.joining.settings_backup }}", size: "${{ size }}"}}}
-  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}", backup: "${{ facts.joining.backup }}"}}}
+  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", backup: "${{ settings_backup }}", size: "${{ size }}"}}}
+  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}", backup: "${{ backup }}"}}}
 # Shows the settings that the new member takes from the cluster.
 briefing: facts.settings
 requires:
@@ -59,7 +61,7 @@ steps:
       # Give a host without TLS settings those of the cluster, and certificates.
       - id: tls
         include: parts/set-up-tls
-        with: {host: "${{ host }}", like: "${{ like }}", backup: "${{ facts.joining.backup }}"}
+        with: {host: "${{ host }}", like: "${{ like }}", backup: "${{ backup }}"}
 
       # Stop and fence an etcd that a package has started, or whose data is sent away.
       - id: stop_unused

@@ -59,6 +59,10 @@ steps:
     steps:
       # Prepare the hosts that are new to the cluster, or that have lost their settings or files.
       - id: fresh
+        phase:
+          title: Set up ${{ facts.restore.blank | join(', ') }}
+          running: Setting up ${{ facts.restore.blank | join(', ') }}
+          done: Set up ${{ facts.restore.blank | join(', ') }}
         for_each: facts.restore.blank
         steps:
           # Give the host its certificates and TLS settings.

@@ -59,14 +59,15 @@ impl<'a> Predecessor<'a> {
         options.filter_map(|option| Some(option.split_once("-key=")?.1)).collect()
     }
 
-    /// Names it as the origin of settings. The date is shown if the backup could not inspect the host.
-    pub fn describe_origin(&self, backup: &StoredBackup) -> String {
-        let is_older = backup.manifest.taken.duration_since(self.description.at).as_mins() >= 10;
-        let date = if is_older {
-            self.description.at.strftime(" (as of %b %-d %Y, %H:%M UTC)").to_string()
-        } else {
-            String::new()
-        };
-        format!("{} in the backup{date}", escape_line(self.name))
+    /// Names it as the origin of the settings of `host`. The date is shown if the backup could not inspect it.
+    pub fn describe_origin(&self, host: &str, backup: &StoredBackup) -> String {
+        let mut origin = "the backup".to_owned();
+        if self.name != host {
+            origin = format!("{} in the backup", escape_line(self.name));
+        }
+        if backup.manifest.taken.duration_since(self.description.at).as_mins() >= 10 {
+            origin += &self.description.at.strftime(" (as of %b %-d %Y %H:%M UTC)").to_string();
+        }
+        origin
     }
 }

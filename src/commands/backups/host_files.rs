@@ -76,6 +76,13 @@ impl BackupCommands<'_> {
         if let Some(newest) = newest.filter(|name| *name != backup.manifest.name) {
             self.context.ui.warn(&format!("the newest backup, {newest}, has no host files, so an older one is used"));
         }
+
+        let complete = all.backups.iter().find(|other| other.manifest.attachments.unsaved.is_empty());
+        if let Some(complete) = complete.filter(|_| !backup.manifest.attachments.unsaved.is_empty()) {
+            self.context
+                .ui
+                .warn(&format!("the newest backup with the files of all hosts is {}", complete.manifest.name));
+        }
         Ok(backup.clone())
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::known_backups::KnownBackups;
 use super::{RecoverArgs, Restorer};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
@@ -68,7 +69,7 @@ pub(super) async fn replace_lost_key(
         return Err(if args.new_ca { obstacle } else { refusal });
     }
 
-    obtain_confirmation(context, &settings.cluster, args, refusal).await?;
+    obtain_confirmation(context, settings, args, refusal).await?;
     create(context, &settings.cluster, args, None)
 }
 
@@ -86,7 +87,7 @@ pub(super) async fn replace_missing_files(
     check_preconditions(context, settings, args, repair).await?;
 
     let refusal = Failure::refused(format!("cannot connect to {}: this machine lacks {files}", settings.cluster.name));
-    obtain_confirmation(context, &settings.cluster, args, refusal).await?;
+    obtain_confirmation(context, settings, args, refusal).await?;
     create(context, &settings.cluster, args, description)
 }
 
@@ -155,12 +156,21 @@ fn has_certificates(state: &CertificatesState) -> bool {
 /// Without the flag and without a terminal, `refusal` becomes the error.
 async fn obtain_confirmation(
     context: &Context,
-    cluster: &ClusterConfig,
+    settings: &Settings,
     args: &RecoverArgs,
     refusal: Failure,
 ) -> Result<(), Failure> {
     if args.new_ca {
         return Ok(());
+    }
+
+    let cluster = &settings.cluster;
+    let create = Hint::when("to create a new CA", args.to_restore_command().arg(Flag::NewCa.name()));
+    if let Some(backup) = Box::pin(find_backup_with_ca_key(context, settings)).await? {
+        let extract = etcdops("backups extract").arg(&backup).arg("--files").placeholder("DIR");
+        let causes =
+            vec![format!("The host files of backup {backup} have a CA key. Extract it, and name it in `tls.ca_key`.")];
+        return Err(Failure { causes, ..refusal }.cause(UNCHANGED).hint(Hint::from(extract).or(create)));
     }
 
     let facts = vec![describe_search(&cluster.tls), describe_consequences()];
@@ -169,9 +179,19 @@ async fn obtain_confirmation(
             .await;
     }
 
-    let create = Hint::when("to create a new CA", args.to_restore_command().arg(Flag::NewCa.name()));
     let hint = create.or(Hint::repair("if you have the CA key, name it in `tls.ca_key` of the inventory"));
     Err(Failure { causes: facts, ..refusal }.cause(UNCHANGED).hint(hint))
+}
+
+/// The restored backup may lack a key that another one has, because a host was down or its files cannot be decrypted.
+async fn find_backup_with_ca_key(context: &Context, settings: &Settings) -> Result<Option<String>, Failure> {
+    let Some(known) = KnownBackups::open(context, settings, &Method::Full) else { return Ok(None) };
+    let mut backups = known.list_all().await?;
+    backups.retain(|backup| backup.manifest.attachments.files.as_ref().is_some_and(|files| files.has_ca_key));
+
+    // A backup from before TLS was enabled lacks no key either.
+    let found = known.find_described(&backups).await.filter(|(_, description)| !description.list_issuers().is_empty());
+    Ok(found.map(|(backup, _)| backup.manifest.name))
 }
 
 fn describe_search(tls: &TlsFiles) -> String {

@@ -1,4 +1,3 @@
-# tar would give the file to root if it did not find these names.
 require_accounts() {
   [ -z "$user" ] || getent passwd -- "$user" >/dev/null || fail missing "its owner, the user $user, does not exist on this host"
   [ -z "$group" ] || getent group -- "$group" >/dev/null || fail missing "its group $group does not exist on this host"
@@ -10,6 +9,9 @@ unpack_input() {
   try tar -x -f /proc/self/fd/6/archive -C /proc/self/fd/6/ --same-owner --same-permissions --acls --xattrs --selinux
   # Without its ACL, the group of the file would get the permissions of the mask. tar only warns of that.
   case $said in *acl_from_text*) fail missing 'its ACL names a user or group that does not exist on this host' ;; esac
+  # tar has set the IDs of the archive. It does not look up the names in a PAX header.
+  [ -z "$user" ] || try chown -- "$user" "/proc/self/fd/6/$name"
+  [ -z "$group" ] || try chgrp -- "$group" "/proc/self/fd/6/$name"
 }
 is_taken() { [ -e "$1" ] || [ -L "$1" ]; }
 op_put_back_file() {

@@ -133,7 +133,7 @@ pub(crate) fn plan_tls_setup(
     }
 
     let replaced_cas = source.list_replaced_cas();
-    Ok(Some(TlsSetup { source: source.describe(), settings, put_back, files, replaced_cas, warnings }))
+    Ok(Some(TlsSetup { source: source.describe(host), settings, put_back, files, replaced_cas, warnings }))
 }
 
 /// As between `certs enable` and `certs enable --require`.

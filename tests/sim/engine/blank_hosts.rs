@@ -45,7 +45,7 @@ fn restore(world: &World, cluster: &ClusterConfig, parameters: Value) -> Plan {
     let plan = plan_restore(world, cluster, parameters).unwrap_or_else(|refusals| panic!("{refusals:#?}"));
     let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    plan
+    *plan
 }
 
 fn read_settings(world: &World, host: &str) -> String {

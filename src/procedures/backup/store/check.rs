@@ -247,8 +247,7 @@ const MAX_RESTORES: usize = 32;
 /// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
 pub fn note_restore(dir: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
     update_manifest(dir, name, |manifest| {
-        // A rehearsal links the backup into a store of its own, and must not change it.
-        if !manifest.restored_as.contains(&cluster) && !dir.join(name).is_symlink() {
+        if !manifest.restored_as.contains(&cluster) {
             manifest.restored_as.push(cluster);
             manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MAX_RESTORES));
         }

@@ -126,9 +126,9 @@ impl<'a> Source<'a> {
         self.hosts.first().copied().or(self.predecessor.map(|predecessor| predecessor.name))
     }
 
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(super) fn describe(&self, host: &str) -> Option<String> {
         match self.predecessor.zip(self.described) {
-            Some((predecessor, described)) => Some(predecessor.describe_origin(described.backup)),
+            Some((predecessor, described)) => Some(predecessor.describe_origin(host, described.backup)),
             None => self.name().map(str::to_owned),
         }
     }
@@ -163,7 +163,7 @@ impl<'a> Source<'a> {
             settings.retain(|flag, _| !flag.ends_with("crl-file"));
         }
 
-        let source = self.describe().unwrap_or_default();
+        let source = self.describe(host).unwrap_or_default();
         for (flag, value) in &settings {
             if let Some(fault) = self.find_fault(flag, value) {
                 let hint = Hint::repair(format!("configure TLS on {host} by hand")).and_run(same_command());

@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::certificates_make::list_names;
 use super::file_put_back::FilePutBack;
-use crate::base::printable::escape_line;
 use crate::op::Observations;
 use crate::procedures::certs::inherit::{Bundle, Issuance, TlsOrigin, TlsSetup, plan_tls_setup};
 use crate::step::briefing::Briefing;
@@ -83,17 +82,10 @@ impl Fact for TlsInherit {
     }
 }
 
+/// The restore lists the files that are put back, for all hosts together.
 fn format_diff(context: &StepContext<'_>, setup: &TlsSetup) -> Vec<String> {
     let host = context.host_name();
     let mut lines = Vec::new();
-    if !setup.put_back.is_empty() {
-        lines.push(format!("Files from the backup on {host}"));
-    }
-    for file in &setup.put_back {
-        let slash = if file.sha256.is_none() { "/" } else { "" };
-        lines.push(format!("+ {}{slash} ({}, {:o})", file.path, escape_line(&file.owner), file.mode));
-    }
-
     if !setup.settings.is_empty() {
         let origin = setup.source.as_ref().map_or_default(|source| format!(", to match {source}"));
         lines.push(format!("TLS settings on {host}{origin}"));

@@ -29,7 +29,7 @@ pub struct MemberJoining {
     #[serde(default)]
     pub former_host: Option<String>,
     /// What is known of the cluster, if earlier steps of this plan restore its quorum: `like`, `size`, and optionally
-    /// `voters`, `explains_old_data`, `backup` and `has_blank_hosts`.
+    /// `voters`, `explains_old_data`, `backup` and `settings_backup`.
     #[serde(default)]
     #[schemars(with = "Option<serde_json::Map<String, serde_json::Value>>")]
     pub recovery: Option<Recovery>,
@@ -76,16 +76,12 @@ pub struct Recovery {
     /// The backup that the plan restores.
     #[serde(default)]
     pub backup: Option<String>,
-    /// `like` is blank too, so the settings come from that backup.
+    /// That backup again if `like` is blank too, so that the settings come from its description.
     #[serde(default)]
-    pub has_blank_hosts: bool,
+    pub settings_backup: Option<String>,
 }
 
 impl Recovery {
-    fn find_settings_backup(&self) -> Option<String> {
-        self.backup.clone().filter(|_| self.has_blank_hosts)
-    }
-
     fn list_voters(&self) -> Vec<String> {
         if self.voters.is_empty() { vec![self.like.clone()] } else { self.voters.clone() }
     }
@@ -199,7 +195,7 @@ impl Fact for MemberJoining {
             is_recovery: self.is_recovery(),
             like: self.recovery.as_ref().map(|recovery| recovery.like.clone()),
             backup: self.recovery.as_ref().and_then(|recovery| recovery.backup.clone()),
-            settings_backup: self.recovery.as_ref().and_then(Recovery::find_settings_backup),
+            settings_backup: self.recovery.as_ref().and_then(|recovery| recovery.settings_backup.clone()),
             size: self.size,
             voter_hosts: recovered_voters.clone().unwrap_or_else(|| self.voter_hosts.clone()),
             senders: recovered_voters.unwrap_or_else(|| self.peer_hosts.clone()),

@@ -1,5 +1,7 @@
 //! Where the members of a restore get their settings, certificates and files, if they have lost their own.
 
+use std::collections::BTreeMap;
+
 use super::briefing::RecoveryBriefing;
 use super::remains::Remains;
 use crate::backup_list::StoredBackup;
@@ -85,6 +87,8 @@ impl<'a> BlankHosts<'a> {
     }
 
     pub(super) fn brief(&self, briefing: &mut RecoveryBriefing<'_>) {
+        briefing.diff.extend(self.format_files());
+
         let name = &self.backup.manifest.name;
         if self.origin == SettingsOrigin::Defaults {
             briefing.warn(format!(
@@ -103,6 +107,25 @@ impl<'a> BlankHosts<'a> {
             let extract = etcdops("backups extract").arg(name).arg("--files").placeholder("DIR");
             briefing.add_next_step("The CA key is only in the backup. Extract it, and set `tls.ca_key`", extract);
         }
+    }
+
+    /// One line for each path, so that the short plan can show them all.
+    fn format_files(&self) -> Vec<String> {
+        let mut hosts_by_file: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for (host, setup) in &self.setups {
+            for file in &setup.put_back {
+                let slash = if file.sha256.is_none() { "/" } else { "" };
+                let described = format!("{}{slash} ({} {:o})", file.path, file.owner, file.mode);
+                hosts_by_file.entry(described).or_default().push(host);
+            }
+        }
+        if hosts_by_file.is_empty() {
+            return Vec::new();
+        }
+
+        let mut lines = vec!["Missing files from the backup".to_owned()];
+        lines.extend(hosts_by_file.iter().map(|(file, hosts)| format!("+ {file} on {}", hosts.join(", "))));
+        lines
     }
 
     fn brief_on_new_ca(&self, setup: &TlsSetup, briefing: &mut RecoveryBriefing<'_>) {

@@ -21,6 +21,7 @@ pub(super) struct RecoveryBriefing<'a> {
     context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     loss: &'a Loss,
+    pub(super) diff: Vec<String>,
     warnings: Vec<String>,
     next_steps: Vec<NextStep>,
     pub(super) has_patroni: bool,
@@ -34,6 +35,7 @@ impl<'a> RecoveryBriefing<'a> {
             context,
             remains,
             loss,
+            diff: Vec::new(),
             warnings: loss.warnings(),
             next_steps: Vec::new(),
             has_patroni: false,
@@ -53,6 +55,7 @@ impl<'a> RecoveryBriefing<'a> {
     pub(super) fn finish(self, result: String) -> Briefing {
         Briefing {
             data_loss: self.loss.summary(),
+            diff: self.diff,
             warnings: self.warnings,
             result,
             next_steps: self.next_steps,

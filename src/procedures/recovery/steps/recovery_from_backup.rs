@@ -326,7 +326,7 @@ impl<'a> Restoration<'a> {
             voters: Vec::new(),
             explains_old_data: true,
             backup: Some(self.wanted.backup.clone()),
-            has_blank_hosts: blank.origin == SettingsOrigin::Backup,
+            settings_backup: (blank.origin == SettingsOrigin::Backup).then(|| self.wanted.backup.clone()),
         };
 
         let lease_plan = self.plan_leases(observations)?;
@@ -372,7 +372,7 @@ impl<'a> Restoration<'a> {
             blank: to_owned_names(restored.iter().copied().filter(|host| blank.needs_preparation(host))),
             unconfigured: to_owned_names(restored.iter().copied().filter(gets_settings)),
             like: blank.origin.member().map(str::to_owned),
-            settings_backup: for_joins.backup.clone().filter(|_| for_joins.has_blank_hosts),
+            settings_backup: for_joins.settings_backup.clone(),
             with_own_files: to_owned_names(self.members().filter(|host| !blank.gets_files(host))),
             with_own_quota: to_owned_names(self.members().filter(|host| !gets_settings(host))),
             for_joins,

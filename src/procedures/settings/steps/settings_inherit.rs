@@ -147,7 +147,8 @@ impl Fact for SettingsInherit {
         let member = MemberChange::of(context, host, &change, observations)?;
         let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
         if !lines.is_empty() {
-            let origin = described.map(|described| described.find_predecessor(host).describe_origin(described.backup));
+            let origin =
+                described.map(|described| described.find_predecessor(host).describe_origin(host, described.backup));
             lines.insert(0, format!("{files} on {host}, to match {}", origin.as_deref().unwrap_or("the cluster")));
         }
 

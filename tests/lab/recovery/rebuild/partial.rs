@@ -7,7 +7,7 @@ use etcdops::base::files::write_private;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::bastions::enable_file_backups;
+use super::bastions::{copy_credentials_home, enable_file_backups};
 use super::{CA_FILE, KEY_FILE};
 use crate::lab::harness::output::ends;
 use crate::lab::membership::fresh_host::{PackageState, reinstall};
@@ -51,6 +51,29 @@ fn a_restore_puts_back_a_deleted_key_and_overwrites_no_file() {
 
     assert_eq!(lab.exec(HOST, describe), before);
     assert!(lab.keys_of_voters(&[HOST]).contains("kept"));
+}
+
+#[test]
+fn no_new_ca_is_offered_if_an_older_backup_has_the_key() {
+    let lab = Lab::up(&["--members", "1", "--tls"]);
+    copy_credentials_home(&lab);
+    let key = lab.bastion().home().join("pki/ca.key");
+    lab.put(&key, HOST, "/etc/etcd/pki/ca.key", "600");
+    fs::remove_file(key).unwrap();
+    enable_file_backups(&lab, "");
+    take_backup(&lab);
+    let complete = lab.newest_backup();
+
+    lab.cut(HOST, &["--from", "bastion", "--port", "22", "--reject"]);
+    take_backup(&lab);
+    lab.heal(HOST);
+    reinstall(&lab, HOST, PackageState::Stopped);
+
+    let extract = format!("etcdops backups extract {complete} --files DIR");
+    lab.etcdops(&["recover", "--from-backup", "--yes"]).assert_output(3, &[&extract]);
+
+    lab.etcdops(&["recover", "--from-backup", &complete, "--yes"]).expect_success();
+    lab.exec(HOST, "test $(stat -c %a /etc/etcd/pki/ca.key) = 600");
 }
 
 #[test]
