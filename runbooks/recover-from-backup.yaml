@@ -91,10 +91,10 @@ steps:
             do: {recovery.refresh_patroni: {revoke: "${{ facts.restore.revoke }}", among: "${{ facts.restore.stopped }}"}}
 
           - id: moved_off
-            phase:
-              title: Move the old data to ${{ facts.restore.kept_on }}
-              running: Moving the old data to ${{ facts.restore.kept_on }}
-              done: Moved the old data to ${{ facts.restore.kept_on }}
+            phase: &move
+              title: Move the old data to ${{ facts.restore.kept_on or 'the backup store' }}
+              running: Moving the old data to ${{ facts.restore.kept_on or 'the backup store' }}
+              done: Moved the old data to ${{ facts.restore.kept_on or 'the backup store' }}
             when: facts.restore.sent_away | length > 0
             include: parts/vacate-to-host
             with: {hosts: "${{ facts.restore.sent_away }}", kept_on: "${{ facts.restore.kept_on }}", kept_in: "${{ facts.restore.kept_in }}"}
@@ -102,10 +102,7 @@ steps:
               nothing is deleted before ${{ facts.restore.kept_on }} has a complete copy; once ${{ facts.restore.kept_on }} is reachable and
               has disk space: etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
           - id: saved
-            phase:
-              title: Move the old data to the backup store
-              running: Moving the old data to the backup store
-              done: Moved the old data to the backup store
+            phase: *move
             when: facts.restore.stored | length > 0
             include: parts/vacate-to-store
             with: {hosts: "${{ facts.restore.stored }}"}
