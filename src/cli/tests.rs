@@ -35,8 +35,8 @@ fn a_flag_takes_the_same_kind_of_value_in_every_command() {
     let mut found = BTreeMap::new();
     collect_flag_values(&super::command(), &mut found);
 
-    // `--from` names the source of whatever the command reads.
-    found.retain(|flag, values| values.len() > 1 && flag != "from");
+    // `--from` names the source of whatever the command reads. `init --from-backup` also accepts a whole store.
+    found.retain(|flag, values| values.len() > 1 && flag != "from" && flag != "from-backup");
     assert!(found.is_empty(), "{found:?}");
 }
 

@@ -11,7 +11,7 @@ unpack_input() {
   case $said in *acl_from_text*) fail missing 'its ACL names a user or group that does not exist on this host' ;; esac
   # tar has set the IDs of the archive. It does not look up the names in a PAX header.
   [ -z "$user" ] || try chown -- "$user" "/proc/self/fd/6/$name"
-  [ -z "$group" ] || try chgrp -- "$group" "/proc/self/fd/6/$name"
+  [ -z "$group" ] || try chown -- ":$group" "/proc/self/fd/6/$name"
 }
 is_taken() { [ -e "$1" ] || [ -L "$1" ]; }
 op_put_back_file() {

@@ -18,6 +18,7 @@ pub struct FilePutBack {
     pub entry: String,
     /// Absolute path on the host.
     pub path: String,
+    /// The entry is a directory. It is created without its content.
     #[serde(default)]
     pub is_directory: bool,
 }
