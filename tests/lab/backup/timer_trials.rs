@@ -76,7 +76,7 @@ fn keep_the_earlier_timer_after_a_failed_trial(lab: &Lab, station: &Workstation<
     assert!(jobs.len() == 1 && jobs[0]["task"] == "defrag" && jobs[0]["interval_seconds"] == 86_400, "{jobs:#?}");
 
     let broken = "mv .ssh/id .ssh/away; etcdops defrag --install-timer 7d --yes";
-    station.run("root", broken).assert_output(3, &["cannot be checked"]);
+    station.run("root", broken).assert_output(3, &["The job cannot log in to etcd-"]);
     assert_eq!(station.run("root", "systemctl cat etcdops-defrag-prod.service").expect_success(), unit);
     assert_eq!(list_jobs(station), jobs);
     station.run("root", "systemctl is-active etcdops-defrag-prod.timer").expect_success();
