@@ -71,7 +71,8 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     ]);
     assert!(done.stdout.ends_with("\nRehearsal passed. c was not touched.\n"), "{done:?}");
     assert!(done.stdout.contains("etcd on rehearsal-1"), "{done:?}");
-    for misleading in ["etcd-1", "playground", "Next steps", "etcdops resume", "etcdops clean", "etcdops runs"] {
+    let hints = ["Next steps", "etcdops resume", "etcdops clean", "etcdops runs"];
+    for misleading in ["etcd-1", "playground", "does not describe"].into_iter().chain(hints) {
         assert!(!done.stdout.contains(misleading) && !done.stderr.contains(misleading), "{misleading}: {done:?}");
     }
     assert!(nothing_is_left(&cli));

@@ -12,6 +12,7 @@ use crate::op::{DataDirState, Observations};
 use crate::procedures::certs::inherit::{TlsOrigin, TlsSetup, plan_tls_setup};
 use crate::procedures::recovery::assess::text::list;
 use crate::step::StepContext;
+use crate::step::actions::service_inspect::member::is_configured;
 use crate::step::described::Described;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub(super) struct BlankHosts<'a> {
     pub(super) origin: SettingsOrigin<'a>,
     /// The members that get settings.
     pub(super) unconfigured: Vec<&'a str>,
+    /// The members that have no settings of their own, and get none.
+    with_defaults: Vec<&'a str>,
     /// The members that get TLS settings or files.
     setups: Vec<(&'a str, TlsSetup)>,
 }
@@ -65,9 +68,15 @@ impl<'a> BlankHosts<'a> {
         };
         let unconfigured = if origin == SettingsOrigin::Backup { members } else { newcomers }.to_vec();
 
+        let mut with_defaults = Vec::new();
         let mut setups = Vec::new();
         for &host in members {
             let context = StepContext { host: context.cluster.host(host), ..*context };
+            let has_own_settings = observations.service(host).is_ok_and(|service| is_configured(service, &context));
+            if origin == SettingsOrigin::Defaults && !has_own_settings {
+                with_defaults.push(host);
+            }
+
             // The conditions `tls_available` and `ca_key` report the obstacles.
             if let Ok(Some(setup)) =
                 plan_tls_setup(&context, TlsOrigin { like: None, backup: Some(name) }, observations)
@@ -75,7 +84,7 @@ impl<'a> BlankHosts<'a> {
                 setups.push((host, setup));
             }
         }
-        Self { backup, origin, unconfigured, setups }
+        Self { backup, origin, unconfigured, with_defaults, setups }
     }
 
     pub(super) fn gets_files(&self, host: &str) -> bool {
@@ -90,11 +99,11 @@ impl<'a> BlankHosts<'a> {
         briefing.diff.extend(self.format_files());
 
         let name = &self.backup.manifest.name;
-        if self.origin == SettingsOrigin::Defaults {
+        if !self.with_defaults.is_empty() {
             briefing.warn(format!(
                 "Backup {name} does not describe its hosts. Unless they are set on {}, the quota, the compaction and all \
                  other settings have etcd's defaults.",
-                list(&self.unconfigured)
+                list(&self.with_defaults)
             ));
             briefing.add_next_step("Set the quota and the compaction that the cluster had", etcdops("settings"));
         }
