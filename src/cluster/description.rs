@@ -106,6 +106,12 @@ impl HostDescription {
         Self { schema: SCHEMA.to_owned(), at, ..Self::default() }
     }
 
+    /// The path that `data-dir` or `wal-dir` names, if it is a path on the host and not only in a container.
+    pub fn find_directory(&self, setting: &str) -> Option<&str> {
+        let path = self.setting(setting)?.trim_end_matches('/');
+        self.directories.contains_key(path).then_some(path)
+    }
+
     /// The value of a setting, unless it is unset, unknown or hidden.
     pub fn setting(&self, name: &str) -> Option<&str> {
         self.settings.as_ref()?.get(name)?.value.as_deref()

@@ -7,7 +7,7 @@ use crate::cluster::inventory::address::{Address, parse_url};
 
 /// The setting with the addresses for peers.
 pub const LISTEN_PEER_URLS: &str = "listen-peer-urls";
-const LISTEN_CLIENT_URLS: &str = "listen-client-urls";
+pub const LISTEN_CLIENT_URLS: &str = "listen-client-urls";
 
 /// A URL at which a member is called, and the setting that must listen there.
 pub struct AdvertisedUrl<'a> {

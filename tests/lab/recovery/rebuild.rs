@@ -1,6 +1,7 @@
 //! A backup rebuilds a cluster whose hosts are blank, also after the loss of the bastion.
 
 mod bastions;
+mod installer;
 mod kubeadm;
 mod lost_ca;
 mod partial;

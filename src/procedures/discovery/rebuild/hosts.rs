@@ -6,6 +6,7 @@ use super::{
     Keys, Omissions, Rebuild, format_route, insert, insert_mapping, is_host_name, is_host_path, is_name, is_printable,
     is_url,
 };
+use crate::cluster::description::HostDescription;
 use crate::cluster::host::{Become, Engine, Host, Service, ServiceKind, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
@@ -38,7 +39,7 @@ pub(super) fn add_hosts(rebuild: &Rebuild, draft: &mut ClusterDraft, omissions: 
         }
         let with_login = if matches!(host.shell, Shell::Ssh { .. }) { Some(host) } else { remote };
         let login = read_login(with_login, draft, omissions);
-        let mut entry = read_host(host, login, omissions);
+        let mut entry = read_host(host, rebuild.description.hosts.get(&host.name), login, omissions);
         entry.api = host.route.filter(|route| *route != old.route).map(format_route);
         entries.push(entry);
     }
@@ -70,12 +71,16 @@ fn has_host(entries: &[HostEntry], name: &str) -> bool {
     entries.iter().any(|entry| entry.name == name)
 }
 
-fn read_host(host: &Host, login: Keys, omissions: &mut Omissions) -> HostEntry {
+fn read_host(host: &Host, described: Option<&HostDescription>, login: Keys, omissions: &mut Omissions) -> HostEntry {
     let mut shared = Keys::new();
     insert_mapping(&mut shared, "ssh", login);
     insert_mapping(&mut shared, "service", read_service(&host.service, omissions));
-    insert(&mut shared, "data_dir", omissions.check("data_dir", host.data_dir.as_ref(), is_host_path));
-    insert(&mut shared, "wal_dir", omissions.check("wal_dir", host.wal_dir.as_ref(), is_host_path));
+
+    // A blank host cannot tell its directories either.
+    for (key, setting, listed) in [("data_dir", "data-dir", &host.data_dir), ("wal_dir", "wal-dir", &host.wal_dir)] {
+        let path = listed.clone().or_else(|| Some(described?.find_directory(setting)?.to_owned()));
+        insert(&mut shared, key, omissions.check(key, path.as_ref(), is_host_path));
+    }
 
     let destination = match &host.shell {
         Shell::Ssh { destination, .. } => omissions.check("ssh.destination", Some(destination), is_host_name),

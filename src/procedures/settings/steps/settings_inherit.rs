@@ -139,7 +139,8 @@ impl Fact for SettingsInherit {
         let ChosenSettings { change, warnings } = match described {
             Some(described) => {
                 let unchanged = Change::default();
-                choose_settings(&MemberChange::of(context, host, &unchanged, observations)?, described, observations)
+                let member = MemberChange::of(context, host, &unchanged, observations)?;
+                choose_settings(&member, context.host, described, observations)
             }
             None => self.copy_from_members(context, observations)?,
         };

@@ -51,7 +51,29 @@ pub(super) fn compute_settings(
     wanted.without.extend(conflicting);
 
     add_urls(action, &mut wanted.set, members, context, config)?;
+    add_directories(&mut wanted.set, context, config);
     Ok(wanted)
+}
+
+/// Makes etcd use the directories that the plan has prepared. It knows nothing of the inventory, and its default data
+/// directory changes with its name.
+fn add_directories(set: &mut BTreeMap<String, String>, context: &StepContext<'_>, config: &ConfigState) {
+    // The inventory has paths on the host.
+    if config.mounts().is_some() {
+        return;
+    }
+
+    let old_name = config.value("name").filter(|name| !name.is_empty()).unwrap_or("default");
+    let is_renamed = set.get("name").is_some_and(|name| name != old_name);
+    let data_dir = context.host.and_then(|host| host.data_dir.clone());
+    let data_dir = data_dir.or_else(|| is_renamed.then(|| format!("{old_name}.etcd")));
+    let wal_dir = context.host.and_then(|host| host.wal_dir.clone());
+
+    for (key, path) in [("data-dir", data_dir), ("wal-dir", wal_dir)] {
+        if let Some(path) = path.filter(|_| config.value(key).is_none_or(str::is_empty)) {
+            set.entry(key.to_owned()).or_insert(path);
+        }
+    }
 }
 
 /// Fills in missing or unusable listen and advertise URLs from the initial cluster and the inventory.
@@ -263,6 +285,25 @@ mod tests {
         with_host_context("etcd-4", |context| {
             assert_eq!(compute_settings(&configure, context, &config).unwrap().without, ["enable-v2", "discovery"]);
         });
+    }
+
+    #[test]
+    fn a_member_without_a_data_directory_uses_the_one_that_was_prepared() {
+        let data_dir = |in_inventory: Option<&str>, configured: &[(&str, &str)]| {
+            let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
+            let settings = configured.iter().map(|(key, value)| ((*key).to_owned(), setting(value))).collect();
+            let config = ConfigState { settings, ..ConfigState::default() };
+            let host = Host { data_dir: in_inventory.map(str::to_owned), ..Host::named("etcd-4") };
+
+            let mut set = BTreeMap::from([("name".to_owned(), "etcd-4".to_owned())]);
+            with_context(|context| add_directories(&mut set, &StepContext { host: Some(&host), ..*context }, &config));
+            set.remove("data-dir")
+        };
+
+        assert_eq!(data_dir(None, &[]).as_deref(), Some("default.etcd"));
+        assert_eq!(data_dir(Some("/srv/etcd"), &[]).as_deref(), Some("/srv/etcd"));
+        assert_eq!(data_dir(None, &[("name", "etcd-4")]), None);
+        assert_eq!(data_dir(Some("/srv/etcd"), &[("data-dir", "/data")]), None);
     }
 
     /// The new advertised client URL of a joining member that has this client URL and setting.
