@@ -183,6 +183,10 @@ impl RealTransport {
         }
     }
 
+    pub fn etcd(&self) -> &Etcd {
+        &self.etcd
+    }
+
     /// The backup store of the cluster.
     pub fn backup_store(&self) -> Option<&BackupStore> {
         self.backup_store.as_ref()

@@ -1,6 +1,8 @@
 //! The backups of one cluster, and the rules that compare them: which is the newest, which belong to the cluster,
 //! and which have an off-site copy.
 
+pub mod chain;
+pub mod follower;
 pub mod lineage;
 mod newest;
 pub mod off_site;
@@ -15,6 +17,7 @@ use crate::base::id::RunId;
 use crate::cluster::member::Id;
 use crate::etcd_files::manifest::{Extracted, Manifest};
 
+use self::chain::Chain;
 pub use lineage::Lineage;
 
 /// A backup and its path.
@@ -27,6 +30,9 @@ pub struct StoredBackup {
     /// The reason why it cannot be decrypted here. Only set if this one backup was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecryptable: Option<String>,
+    /// How far the changes go that a follower has stored next to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<Chain>,
     /// The backup is only expected, for a plan that is shown before it exists. Its keys can be neither read nor counted.
     #[serde(skip)]
     pub is_forecast: bool,
@@ -49,7 +55,7 @@ pub enum Protection {
 
 impl StoredBackup {
     pub fn new(manifest: Manifest, path: String) -> Self {
-        Self { manifest, path, undecryptable: None, is_forecast: false, protection: None }
+        Self { manifest, path, undecryptable: None, chain: None, is_forecast: false, protection: None }
     }
 }
 
@@ -79,7 +85,9 @@ impl BackupList {
 
     /// The database that was extracted from this backup.
     pub fn find_extracted_from(&self, name: &str) -> Option<&StoredBackup> {
-        self.find_good_copy(name, |extracted| !extracted.logical && extracted.rewound.is_none())
+        self.find_good_copy(name, |extracted| {
+            !extracted.logical && extracted.rewound.is_none() && extracted.replayed.is_none()
+        })
     }
 
     /// The copy of this backup that was rewritten for every version of etcd.

@@ -14,7 +14,7 @@ use crate::etcd_files::manifest::{BackupMethod, Manifest};
 impl Manifest {
     fn has_writes_missing_from(&self, chosen: &Self) -> bool {
         // The restore of an archive applies its WAL, so it gets the same result as an earlier extraction.
-        if self.extracted.as_ref().is_some_and(|extracted| extracted.from == chosen.name) {
+        if self.extracted.as_ref().is_some_and(|made| made.from == chosen.name && made.replayed.is_none()) {
             return false;
         }
 

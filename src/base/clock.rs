@@ -13,6 +13,11 @@ pub fn rfc3339(moment: Timestamp) -> String {
     moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
+/// A moment for a sentence, in a form that `--at` accepts: `2026-11-20 13:04:05 UTC`.
+pub fn format_utc(moment: Timestamp) -> String {
+    moment.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
 /// `in 12 days`, `today`, or how long ago.
 pub fn format_days_left(end: Timestamp, now: Timestamp) -> String {
     let days = format_days_until(end, now);

@@ -214,7 +214,7 @@ impl Entry {
         Ok(Directory { zone: self.zone.for_children(&file.metadata()?), file: Arc::new(file), path: self.path.clone() })
     }
 
-    pub(super) fn rename_to(&self, to: &Self) -> io::Result<()> {
+    pub fn rename_to(&self, to: &Self) -> io::Result<()> {
         Ok(rustix::fs::renameat(self.parent(), &self.name, to.parent(), &to.name)?)
     }
 

@@ -134,8 +134,13 @@ pub fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> Result<(), Fil
 
 /// Writes a private file atomically, without waiting for the disk.
 pub fn write_cache(path: &Path, content: &[u8]) -> Result<(), FileError> {
+    write_unsynced(path, content, 0o600)
+}
+
+/// Writes a file with this mode atomically, without waiting for the disk.
+pub fn write_unsynced(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
     Entry::at(path)
-        .and_then(|entry| write_draft(&entry, content, 0o600)?.rename(&entry))
+        .and_then(|entry| write_draft(&entry, content, mode)?.rename(&entry))
         .map_err(wrap_io_error("write", path))
 }
 

@@ -19,6 +19,7 @@ pub mod id;
 pub mod join;
 pub mod machine;
 pub mod memory_file;
+pub mod moment;
 pub mod ownership;
 pub mod printable;
 pub mod quote;

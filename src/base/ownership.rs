@@ -48,6 +48,7 @@ pub enum Kind {
     TimerUnit,
     /// The record of a scheduled job.
     JobRecord,
+    FollowerRecord,
 }
 
 /// Where the marker is, relative to the data that it marks.
@@ -78,6 +79,7 @@ impl Kind {
             Self::ClusterRecord => contains("\"etcdops/record/v") || contains("\"etcdops/last-healthy/v"),
             Self::TimerUnit => head.starts_with(b"# Written by `etcdops "),
             Self::JobRecord => contains("\"etcdops/job/v"),
+            Self::FollowerRecord => contains("\"etcdops/follower/v"),
         }
     }
 
@@ -89,7 +91,12 @@ impl Kind {
             Self::Playground => Location::Inside("playground.json"),
             Self::KeyLists => Location::AnyInside,
             Self::RunFile => Location::Beside("journal.jsonl"),
-            Self::KeyList | Self::Pin | Self::ClusterRecord | Self::TimerUnit | Self::JobRecord => Location::Itself,
+            Self::KeyList
+            | Self::Pin
+            | Self::ClusterRecord
+            | Self::TimerUnit
+            | Self::JobRecord
+            | Self::FollowerRecord => Location::Itself,
         }
     }
 

@@ -122,6 +122,7 @@ Examples:
   etcdops backup --yes --quiet             # for cron; prints only the name
   etcdops backup --all                     # every cluster in the inventory
   etcdops backup --install-timer 6h
+  etcdops backup --follow                  # also store every later write
   etcdops backup --offline etcd-3          # stop and back up, with v2 data";
 
 pub(super) const REHEARSE: &str = "\

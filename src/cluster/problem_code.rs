@@ -180,6 +180,8 @@ codes! {
         BackupOld: "The newest verified backup is at least 25 hours old.",
         BackupInFuture: "A backup is dated in the future.",
         BackupLacksFiles: "The newest backup lacks [host files](backups.md#host-files) that `backups.files` asks for.",
+        FollowerBehind: "The [continuous backup](../guide/continuous-backup.md#monitor-it) lacks the last minute, or its off-site copy the last 5 minutes.",
+        ChainMismatch: "The stored changes of a backup give [other keys than the next backup](../guide/continuous-backup.md#monitor-it).",
         BackupStoreUnavailable: "The backup store cannot be read.",
         BackupStoreNearlyFull: "The disk of the backup store has [too little space](backups.md#disk-space) for the next backups.",
         BackupAccessDenied: "The inventory's etcd user cannot take snapshots, and no backup was taken since [authentication was enabled](../guide/certificates.md#enable-authentication).",

@@ -1,5 +1,7 @@
 //! `etcdops backup`: runs the runbooks `backup` and `backup-offline`, and sets up scheduled backups.
 
+mod follow;
+
 use serde_json::json;
 
 use crate::backup_list::StoredBackup;
@@ -37,10 +39,15 @@ pub struct BackupArgs {
     /// Stop etcd on HOST and copy its whole data directory
     #[arg(long, value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
     pub offline: Option<String>,
+    /// Keep running, and store every write next to the backup, for a restore to any time
+    ///
+    /// With --install-timer, it runs as a service, and the timer takes its base backups.
+    #[arg(long, conflicts_with_all = ["offline", "all", "plan_out", "manual"])]
+    pub follow: bool,
     /// Install a systemd timer on this machine that takes a backup every INTERVAL (6h, 1d)
     #[arg(long, value_name = "INTERVAL", conflicts_with = "offline")]
     pub install_timer: Option<Span>,
-    /// Remove the backup timer
+    /// Remove the backup timer and the follower (with --follow: only the follower)
     #[arg(long, conflicts_with_all = ["offline", "install_timer", "boot"])]
     pub remove_timer: bool,
     /// Back up every cluster in the inventory
@@ -56,10 +63,16 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if let Some(every) = args.install_timer {
         let command_line = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
         let command_line = command_line.map(str::to_owned).collect();
-        return timer::install(context, Task::Backup, every, command_line, &[], &args.act).await;
+        return timer::install_backup(context, every, command_line, args.follow, &args.act).await;
+    }
+    if args.remove_timer && args.follow {
+        return timer::remove_follower(context, &args.act).await;
     }
     if args.remove_timer {
         return timer::remove(context, Task::Backup, &args.act).await;
+    }
+    if args.follow {
+        return Box::pin(follow::run(context, args)).await;
     }
 
     let job = args.job.identify(Task::Backup).await.filter(|_| !args.act.is_dry_run());

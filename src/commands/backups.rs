@@ -16,10 +16,12 @@ use std::path::{Path, PathBuf};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::moment::Moment;
 use crate::cluster::host::TlsFiles;
 use crate::connect::RealTransport;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::session::backups::other_stores;
+use crate::session::backups::point::Point;
 use crate::session::backups::reader::BackupReader;
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::backups::{revision, select_backup};
@@ -128,6 +130,9 @@ pub enum BackupsCommand {
         /// Read the keys as of this revision (default backup: the newest that has it)
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
         revision: Option<u64>,
+        /// Read the keys as of this time, from the changes of `backup --follow`
+        #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = Moment::parse)]
+        at: Option<Moment>,
         #[command(flatten)]
         keys: SelectionArgs,
     },
@@ -138,12 +143,15 @@ pub enum BackupsCommand {
         /// Older backup or snapshot file
         #[arg(value_name = "BACKUP|FILE")]
         old: String,
-        /// Newer backup or snapshot file (default with --revision: the same)
-        #[arg(value_name = "BACKUP|FILE", required_unless_present = "revision")]
+        /// Newer backup or snapshot file (default with --revision or --at: the same, with all its changes)
+        #[arg(value_name = "BACKUP|FILE", required_unless_present_any = ["revision", "at"])]
         new: Option<String>,
         /// Read the older backup as of this revision
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
         revision: Option<u64>,
+        /// Read the older backup as of this time, from the changes of `backup --follow`
+        #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = Moment::parse)]
+        at: Option<Moment>,
         #[command(flatten)]
         keys: SelectionArgs,
     },
@@ -197,12 +205,12 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
         BackupsCommand::Sync { plan, yes } => store().await?.sync(*plan, *yes).await,
         BackupsCommand::Fetch { backup } => store().await?.fetch(backup.as_deref()).await,
         BackupsCommand::Add(args) => store().await?.add(args).await,
-        BackupsCommand::Keys { backup, revision, keys } => {
-            keys::list(context, backup.as_deref(), *revision, keys).await
+        BackupsCommand::Keys { backup, revision, at, keys } => {
+            keys::list(context, backup.as_deref(), Point::from_flags(*revision, at.as_ref()), keys).await
         }
         BackupsCommand::Get(args) => get::run(context, args).await,
-        BackupsCommand::Diff { old, new, revision, keys } => {
-            keys::diff(context, [old, new.as_ref().unwrap_or(old)], *revision, keys).await
+        BackupsCommand::Diff { old, new, revision, at, keys } => {
+            keys::diff(context, old, new.as_deref(), Point::from_flags(*revision, at.as_ref()), keys).await
         }
         BackupsCommand::Salvage { path, wal_dir, name } => {
             let store = BackupCommands::new(context, context.settings_or_standalone().await?)?;

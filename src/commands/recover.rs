@@ -16,6 +16,7 @@ mod missing_files;
 mod new_ca;
 mod off_site;
 mod reassess;
+mod replay;
 mod salvage;
 mod statefulset;
 mod survey;
@@ -26,6 +27,7 @@ use serde_json::json;
 use self::survey::Survey;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
+use crate::base::moment::Moment;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::cluster::old_data_place::OldDataPlace;
@@ -59,7 +61,7 @@ pub struct RecoverArgs {
     pub start: bool,
     /// Restore all members from a backup or snapshot file
     ///
-    /// The default is the newest verified backup, local or off-site.
+    /// The default is the newest verified backup, local or off-site, with the changes that `backup --follow` has stored.
     #[arg(long, value_name = "NAME|FILE", num_args = 0..=1, default_missing_value = "", group = "method")]
     #[arg(help_heading = "Recovery methods")]
     pub from_backup: Option<String>,
@@ -67,6 +69,10 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "REVISION", value_parser = crate::session::backups::revision::parser())]
     #[arg(help_heading = "Flags for restores")]
     pub revision: Option<u64>,
+    /// Restore the keys as of this time, from the changes of `backup --follow`: RFC 3339, a local time, or `10m ago`
+    #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = Moment::parse)]
+    #[arg(help_heading = "Flags for restores")]
+    pub at: Option<Moment>,
     /// Copy the keys into a new database, so that an older etcd can restore them. Drops key history
     #[arg(long)]
     #[arg(help_heading = "Flags for restores")]
@@ -178,7 +184,8 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         let mut settings = context.settings().await?;
         if let Some(set) = &settings.cluster.statefulset {
             let transport = &context.connect(&settings).await?;
-            return Box::pin(statefulset::run(context, args, set, &settings, transport)).await;
+            let restorer = &Restorer { context, options, settings: &settings, transport, without: &args.without };
+            return Box::pin(statefulset::run(restorer, args, set)).await;
         }
 
         Box::pin(lost_members::add_hosts(context, &mut settings, &method, &options.dead)).await?;

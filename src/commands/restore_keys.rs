@@ -6,8 +6,10 @@ use tokio::task::block_in_place;
 use crate::backup_list::StoredBackup;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::{RunId, RunIdError, resolve};
+use crate::base::moment::Moment;
 use crate::base::printable::escape_key;
 use crate::cluster::host::ClusterConfig;
+use crate::connect::RealTransport;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin_run;
 use crate::op::CallError;
@@ -16,13 +18,17 @@ use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::closing::InventoryUpdate;
 use crate::session::act::restored_keys::find_restore_action;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
-use crate::session::backups::reader::{report_backup_file, require_v3_data, resolve_file_path, unusable_file_error};
+use crate::session::backups::point::{find_revision, warn_of_mismatch};
+use crate::session::backups::reader::{
+    BackupReader, report_backup_file, require_v3_data, resolve_file_path, unusable_file_error,
+};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
 use crate::session::input::act_options::{ActOptions, Parameters};
 use crate::session::inventory_change::UpdateMode;
 use crate::session::runs::run_retention;
+use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::line_buffer::LineBuffer;
 use crate::ui::text;
@@ -36,22 +42,25 @@ pub struct RestoreKeysArgs {
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
     /// Restore from this backup or snapshot file
-    #[arg(long, value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
+    #[arg(long, value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "at", "change"])]
     pub from: Option<String>,
     /// Restore the keys as of this revision. Without --from, a snapshot is saved first
     #[arg(long, value_name = "REVISION", conflicts_with = "undo", value_parser = revision::parser())]
     pub revision: Option<u64>,
+    /// Restore the keys as of this time, from the changes of `backup --follow`
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["undo", "revision"], value_parser = Moment::parse)]
+    pub at: Option<Moment>,
     /// Revert only the change that 'history' lists at this revision
-    #[arg(long, value_name = "REVISION", conflicts_with_all = ["undo", "revision", "delete_extra"], value_parser = revision::parser())]
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["undo", "revision", "at", "delete_extra"], value_parser = revision::parser())]
     pub change: Option<u64>,
     /// With --change, also revert the keys that were written since
-    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "at", "delete_extra"])]
     pub overwrite: bool,
     /// With --change, revert only the transaction at that revision
-    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "at", "delete_extra"])]
     pub single: bool,
     /// With --change, allow reverting only some keys of a transaction
-    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "at", "delete_extra"])]
     pub partial: bool,
     /// Undo an earlier run of restore-keys
     #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "escaped", "delete_extra", "leased"])]
@@ -93,13 +102,14 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
             (Some(record), "undo-restore-keys", parameters)
         }
         None => {
-            let name = match &args.from {
-                Some(name) => name.clone(),
-                None => history_snapshot::save(context, &settings, &transport).await?,
-            };
+            let (name, revision) = choose_source(context, &settings, &transport, args).await?;
+            let args = &RestoreKeysArgs { revision, ..args.clone() };
             // The transport keeps an unpacked file for the run.
             let (name, source) =
                 backup(transport.backup_store().unwrap_or(&backup_store), &settings.cluster, &name, args)?;
+            if let Some((backup, wanted)) = source.as_ref().zip(args.revision.or(args.change)) {
+                warn_of_mismatch(ui, backup, wanted);
+            }
             // The plan warns about a backup of the store.
             if let Some(file) = &source
                 && is_path(&name)
@@ -141,6 +151,35 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         restorer.delete_list(&plan.run);
     }
     ended.map(|()| Exit::Done)
+}
+
+/// The backup to read, and its revision if that is not its last one.
+async fn choose_source(
+    context: &Context,
+    settings: &Settings,
+    transport: &RealTransport,
+    args: &RestoreKeysArgs,
+) -> Result<(String, Option<u64>), Failure> {
+    if let Some(at) = &args.at {
+        let mut reader = BackupReader::for_cluster(context, settings.clone())?;
+        let base = reader.find_base(args.from.as_deref(), at).await?;
+        context.ensure_key_for_backup(settings, transport, Some(&base)).await?;
+        let revision = find_revision(&context.ui, &reader.backup_store(&base.manifest.name), &base, at)?;
+        return Ok((base.manifest.name, Some(revision)));
+    }
+    if let Some(name) = &args.from {
+        return Ok((name.clone(), args.revision));
+    }
+
+    let saved = history_snapshot::save(context, settings, transport).await?;
+    let store = backups::read_backup_list(&settings.cluster)?;
+    // A change is undone from the revision before it.
+    let wanted = args.revision.or(args.change.map(|change| change - 1)).unwrap_or_default();
+    let chosen = store.find(&saved).map(|snapshot| revision::choose_backup(&store, snapshot, wanted));
+
+    // The cluster has compacted that revision, but the follower has stored it.
+    let followed = chosen.filter(|backup| backup.chain.is_some() && !backup.manifest.may_have_wrong_data());
+    Ok((followed.map_or(saved, |backup| backup.manifest.name.clone()), args.revision))
 }
 
 /// The name or absolute path of the backup to restore from. The plan reports a backup that is not in the store.

@@ -47,6 +47,11 @@ impl RevisionKey {
         Some(Self { revision: Revision { main, sub }, deleted })
     }
 
+    /// The length of [`Self::encode`].
+    pub fn size(self) -> usize {
+        REVISION_SIZE + usize::from(self.deleted)
+    }
+
     pub fn encode(self) -> Vec<u8> {
         let mut key = self.revision.encode();
         if self.deleted {
@@ -62,7 +67,7 @@ pub(super) fn parse_main_revision(key: &[u8]) -> u64 {
 }
 
 /// The value stored under a revision. A deletion has only the key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyValue<'b> {
     pub key: &'b [u8],
     /// The revision at which the key was created.

@@ -17,6 +17,7 @@ pub use self::verified::{BootVerification, DigestAlgorithm, Verified};
 use super::client_data::ClientData;
 use super::origin::Origin;
 pub use super::rewound::Rewound;
+use super::rewound::{ChainMismatch, Replayed};
 use super::salvage::Salvaged;
 use super::store_position::StorePosition;
 use super::suspect::Agreement;
@@ -110,7 +111,7 @@ pub struct BackupContent {
     pub compacted: Option<u64>,
     /// The raft term of the last applied entry; not stored before 3.5.
     pub term: Option<u64>,
-    /// The last applied raft index.
+    /// The last applied raft index. 0: unknown.
     pub applied_index: u64,
     /// The last entry of the log that a data directory has next to its database. Backups of older versions get it at their next check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,6 +203,9 @@ pub struct Extracted {
     /// Set if the later revisions of the other backup were left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewound: Option<Rewound>,
+    /// Set if changes from the chain of the other backup were applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replayed: Option<Replayed>,
 }
 
 /// The encrypted file. All other sizes and digests in the manifest are those of its content.
@@ -282,6 +286,9 @@ pub struct Manifest {
     /// The description of the cluster and the host files.
     #[serde(default, skip_serializing_if = "Attachments::is_empty")]
     pub attachments: Attachments,
+    /// Set if its chain has failed the comparison with the next base.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_mismatch: Option<ChainMismatch>,
     pub verified: Option<Verified>,
     /// The damage that the last check found.
     #[serde(default)]
@@ -442,7 +449,10 @@ impl Manifest {
         if let Some(salvaged) = &self.salvaged {
             return Some(salvaged.describe());
         }
-        if let Some(rewound) = self.rewound() {
+        if self.replayed().is_some() && self.content.v2_keys.is_some() {
+            return Some("its v2 keys are those of its base, because changes of the v2 API are not stored".to_owned());
+        }
+        if let Some(rewound) = self.rewound().filter(|_| self.replayed().is_none()) {
             return Some(rewound.describe());
         }
         if self.omits_v3_data() {

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod bolt;
+pub mod changes;
 pub mod client_data;
 pub mod content;
 mod crc;
@@ -47,5 +48,5 @@ pub use manifest::{
     Form, Manifest, Verified,
 };
 pub use origin::Origin;
-pub use rewound::Rewound;
+pub use rewound::{ChainMismatch, Replayed, Rewound};
 pub use suspect::{Agreement, Suspicion};

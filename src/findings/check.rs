@@ -150,6 +150,8 @@ impl Check {
             | Code::BackupOld
             | Code::BackupInFuture
             | Code::BackupLacksFiles
+            | Code::FollowerBehind
+            | Code::ChainMismatch
             | Code::BackupStoreUnavailable
             | Code::BackupStoreNearlyFull
             | Code::BackupAccessDenied

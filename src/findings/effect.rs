@@ -189,6 +189,8 @@ impl Code {
             | Self::BackupOld
             | Self::BackupInFuture
             | Self::BackupLacksFiles
+            | Self::FollowerBehind
+            | Self::ChainMismatch
             | Self::BackupStoreUnavailable
             | Self::BackupStoreNearlyFull
             | Self::BackupAccessDenied

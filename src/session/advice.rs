@@ -100,7 +100,8 @@ pub(crate) async fn ask_planner(
     }
 
     let known = found.known(record.as_ref());
-    let backups = store.map_or_default(|store| BackupFound::of(store, cluster, &known, context.now()));
+    let store = store.map(|store| store.with_chain_ends_unless(evidence.observed.is_serving()));
+    let backups = store.map_or_default(|store| BackupFound::of(&store, cluster, &known, context.now()));
     let goal = Goal { declared: count_declared_voters(settings), ..Goal::default() };
     let planner = Planner { cluster, findings: &found, backups: &backups, record: record.as_ref(), goal: &goal };
     planner.choose_steps(&mut health.report);

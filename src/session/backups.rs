@@ -5,6 +5,7 @@ pub(crate) mod import;
 pub(crate) mod off_site;
 pub(crate) mod other_stores;
 pub(crate) mod pins;
+pub(crate) mod point;
 pub(super) mod private_key;
 pub(crate) mod reader;
 pub(crate) mod revision;

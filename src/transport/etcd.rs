@@ -10,6 +10,7 @@ mod live_size;
 mod rpc;
 mod snapshot;
 mod stream_timeout;
+mod watch;
 mod writes;
 
 use std::collections::HashMap;
@@ -21,6 +22,7 @@ use futures_util::future::select_ok;
 use self::link::{Link, LoginNumber};
 use self::rpc::perform_call;
 use self::stream_timeout::{StallDetector, Stalled};
+pub use self::watch::{KeyWatch, Watched};
 use super::dial::{Dialer, timeout_error, with_notes};
 use super::etcd2::{Etcd2, may_be_etcd2};
 use super::http::Http;

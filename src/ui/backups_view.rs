@@ -67,7 +67,10 @@ fn build_table(backups: &[&StoredBackup], now: jiff::Timestamp, detail: Detail) 
         table.row([
             Cell::new(manifest.name.as_str()),
             Cell::new(format_age(manifest.taken, now)),
-            Cell::new(content.store_revision().to_string()),
+            Cell::new(match backup.chain.as_ref().filter(|chain| chain.revision > chain.base_revision) {
+                Some(chain) => format!("{}-{}", chain.base_revision, chain.revision),
+                None => content.store_revision().to_string(),
+            }),
             Cell::new(content.keys.to_string()),
             Cell::new(text::format_bytes(manifest.size)),
             Cell::new(version),
@@ -105,6 +108,7 @@ fn describe_type(manifest: &Manifest) -> String {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
+        _ if manifest.replayed().is_some() => "replayed",
         _ if manifest.moved_from.is_some() => "old data",
         (BackupMethod::Live, _) if manifest.content.v2_keys.is_some() => "snapshot, v2",
         (BackupMethod::Live, _) => "snapshot",
@@ -202,6 +206,10 @@ pub fn render_details(backup: &StoredBackup, description: Option<&ClusterDescrip
     ];
 
     lines.extend(members.into_iter().map(|member| ("member", member)));
+    if let Some(chain) = &backup.chain {
+        lines.push(("changes", format!("up to revision {}, at {}", chain.revision, rfc3339(chain.last_write))));
+        lines.extend(chain.ends_early.clone().map(|reason| ("changes end", reason)));
+    }
     lines.push(("description", summarize_description(manifest, description)));
     lines.extend(describe_host_files(manifest));
     if let Some(extracted) = &manifest.extracted {

@@ -230,6 +230,9 @@ fn render_complete(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>,
     parts.extend(gaps.map(str::to_owned));
 
     let now = clock::now();
+    if let Some(point) = health.restore_point {
+        parts.push(format!("Restorable up to {} (revision {}).", clock::format_utc(point.time), point.revision));
+    }
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
         parts.push(text::wrap("", &rehearsed.describe(now), width));
     }

@@ -115,16 +115,22 @@ impl HistoryView<'_> {
             let Row { first, last, .. } = row;
             table.row([
                 if first == last { first.to_string() } else { format!("{first}-{last}") },
-                row.time.map_or_else(String::new, |time| self.format_time(time)),
+                row.time.map_or_else(String::new, |time| self.format_time(time, row.has_exact_time)),
                 format!("{}{}", describe_change(row), describe_state(row)),
             ]);
         }
         table
     }
 
-    fn format_time(&self, time: Timestamp) -> String {
+    fn format_time(&self, time: Timestamp, is_exact: bool) -> String {
         let day = |time: Timestamp| time.strftime("%F").to_string();
-        time.strftime(if day(time) == day(self.now) { "~%T" } else { "~%b %d %R" }).to_string()
+        let format = match (day(time) == day(self.now), is_exact) {
+            (true, true) => "%T",
+            (true, false) => "~%T",
+            (false, true) => "%b %d %T",
+            (false, false) => "~%b %d %R",
+        };
+        time.strftime(format).to_string()
     }
 
     fn build_undo_command(&self, row: &Row) -> Command {
@@ -161,6 +167,7 @@ impl HistoryView<'_> {
             "first_revision": row.first,
             "last_revision": row.last,
             "approximate_time": row.time.map(rfc3339),
+            "time": row.time.filter(|_| row.has_exact_time),
             "key": key,
             "prefix": prefix,
             "namespace": namespace,

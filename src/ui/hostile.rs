@@ -113,6 +113,7 @@ fn build_health() -> Health {
         .collect(),
         ignored: Vec::new(),
         newest_backup: None,
+        restore_point: None,
         jobs: Vec::new(),
         certificate_ends: std::collections::BTreeMap::new(),
         rehearsed: Some(Rehearsal {

@@ -80,6 +80,7 @@ fn keep(cli: &Cli, name: &str, content: BackupContent) {
         salvaged: None,
         moved_from: None,
         restored_as: Vec::new(),
+        chain_mismatch: None,
         attachments: etcdops::etcd_files::manifest::attachments::Attachments::default(),
         taken_after: Vec::new(),
         verified: Some(Verified { at: now(), run: None, digest: None, boot: None }),

@@ -25,6 +25,7 @@ mod completion;
 mod data_dirs;
 mod disable_auth;
 mod flags;
+mod follow;
 mod health;
 mod history;
 mod history_undo;

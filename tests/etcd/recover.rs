@@ -1,5 +1,6 @@
 //! `recover` on the playground: what it says of a cluster that is well, asks of one that is dead, and takes for a backup.
 
+mod chain;
 mod encrypted;
 mod lagging;
 mod newest;

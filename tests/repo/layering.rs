@@ -56,7 +56,7 @@ const LAYERS: [&str; 43] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 34] = [
+const PURE: [&str; 35] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -70,6 +70,7 @@ const PURE: [&str; 34] = [
     "procedures/jobs",
     "procedures/maintenance/scheduled_defrag",
     "procedures/backup/choice",
+    "procedures/backup/follower_problems",
     "procedures/backup/naming",
     "procedures/backup/rebuild",
     "procedures/backup/retention",

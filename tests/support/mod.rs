@@ -6,6 +6,7 @@ pub mod cli;
 pub mod dns;
 pub mod etcd;
 pub mod fakes;
+pub mod follower;
 pub mod hints;
 pub mod hostile;
 pub mod keys;

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use super::cli::{Cli, CliOutput, binary_path};
 
@@ -46,11 +46,16 @@ impl<'c> SmallDisk<'c> {
 
     /// Runs a shell command that sees the disk, and in which `etcdops` is the binary under test.
     pub fn run(&self, line: &str) -> CliOutput {
+        self.cli.capture(&self.command(line).output().unwrap())
+    }
+
+    /// Like [`Self::run`], for a test that spawns the command itself.
+    pub fn command(&self, line: &str) -> Command {
         let script = format!(r#"cd "$1" && PATH=$(dirname "$0"):$PATH && {line}"#);
         let mut command = self.cli.command_at(Path::new("nsenter"));
         command.args(["--target", &self.holder.id().to_string(), "--user", "--mount", "--preserve-credentials"]);
         command.args(["sh", "-c", &script]).arg(binary_path()).arg(self.cli.work());
-        self.cli.capture(&command.output().unwrap())
+        command
     }
 }
 

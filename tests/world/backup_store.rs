@@ -215,6 +215,7 @@ impl State {
             salvaged: None,
             moved_from: None,
             restored_as: Vec::new(),
+            chain_mismatch: None,
             attachments: manifest::attachments::Attachments::default(),
             taken_after: Vec::new(),
             verified: None,

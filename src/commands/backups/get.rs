@@ -4,12 +4,14 @@ use serde_json::json;
 
 use super::keys::KEYS;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::moment::Moment;
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, read_value};
 use crate::etcd_files::kubernetes::{KeyPath, Object, Value, to_yaml};
 use crate::procedures::keys::command::{for_key, source_flags};
 use crate::procedures::keys::lookup::{Among, Found, find};
+use crate::session::backups::point::Point;
 use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
 use crate::session::backups::revision::{self, describe_backup};
 use crate::session::backups::selection::{
@@ -39,6 +41,9 @@ pub struct GetArgs {
     /// Read the value as of this revision (default backup: the newest that has it)
     #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
     pub revision: Option<u64>,
+    /// Read the value as of this time, from the changes of `backup --follow`
+    #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = Moment::parse)]
+    pub at: Option<Moment>,
     /// Print raw bytes, even on a terminal
     #[arg(long)]
     pub raw: bool,
@@ -54,8 +59,10 @@ struct Entry<'b> {
 
 pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failure> {
     check_namespace(&args.key, args.namespace.as_deref())?;
-    let reader = BackupReader::new(context, &[args.from.as_deref()]).await?;
-    let kept = reader.find_at_revision(args.from.as_deref(), args.revision, "--from")?;
+    let mut reader = BackupReader::new(context, &[args.from.as_deref()]).await?;
+    let point = Point::from_flags(args.revision, args.at.as_ref());
+    let (kept, revision) = reader.find_at(args.from.as_deref(), point, "--from").await?;
+    let args = &GetArgs { revision, ..args.clone() };
     let backup = kept.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&kept, args.revision)?;

@@ -10,6 +10,7 @@ use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{EntrySummary, KeyDifference, Keys, Sorted, Sorter, diff_keys, sort_error};
 use crate::procedures::keys::lookup::Among;
+use crate::session::backups::point::Point;
 use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
 use crate::session::backups::revision::describe_backup;
 use crate::session::backups::selection::SelectionArgs;
@@ -51,11 +52,11 @@ fn json_lists<'k>(
 pub(super) async fn list(
     context: &Context,
     name: Option<&str>,
-    revision: Option<u64>,
+    point: Option<Point<'_>>,
     selection: &SelectionArgs,
 ) -> Result<Exit, Failure> {
-    let reader = BackupReader::new(context, &[name]).await?;
-    let backup = reader.find_at_revision(name, revision, "backup")?;
+    let mut reader = BackupReader::new(context, &[name]).await?;
+    let (backup, revision) = reader.find_at(name, point, "backup").await?;
     let name = backup.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&backup, revision)?;
@@ -86,18 +87,21 @@ pub(super) async fn list(
 
 pub(super) async fn diff(
     context: &Context,
-    names: [&str; 2],
-    revision: Option<u64>,
+    old_name: &str,
+    new_name: Option<&str>,
+    point: Option<Point<'_>>,
     selection: &SelectionArgs,
 ) -> Result<Exit, Failure> {
-    let reader = BackupReader::new(context, &names.map(Some)).await?;
-    let old = &reader.find_at_revision(Some(names[0]), revision, "backup")?;
+    let names = [old_name, new_name.unwrap_or(old_name)];
+    let mut reader = BackupReader::new(context, &names.map(Some)).await?;
+    let (old, revision) = &reader.find_at(Some(names[0]), point, "backup").await?;
     let new = &reader.find(Some(names[1]))?;
+    let chain_end = new.chain.as_ref().filter(|_| new_name.is_none()).map(|chain| chain.revision);
 
     let ui = &context.ui;
     ui.set_status(Some("Comparing backups"));
-    let one = reader.open(old, revision)?;
-    let other = reader.open(new, None)?;
+    let one = reader.open(old, *revision)?;
+    let other = reader.open(new, chain_end)?;
 
     let both = [&old.manifest.name, &new.manifest.name];
     let damaged = |damage: Damage| {

@@ -10,7 +10,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{abbreviate, format_count};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::procedures::backup::off_site_choice::add_copies;
-use crate::procedures::backup::off_site_retention::due;
+use crate::procedures::backup::off_site_retention::{due, list_longer_chains};
 use crate::procedures::backup::store::BackupStore;
 use crate::session::backups::other_stores;
 use crate::session::connection::calls::call_backup_store_with_progress;
@@ -96,9 +96,13 @@ impl BackupCommands<'_> {
             let rules = place.retention_rules(&backups.keep);
             let due = due(&backup_list.backups, &there.backups, &found.unusable, rules, self.context.now());
             let deletions = due.deletions(&found.abandoned);
-            pending += due.send.len() + deletions.len();
+            let chains = list_longer_chains(&backup_list.backups, &there.backups);
+            pending += due.send.len() + chains.len() + deletions.len();
 
             self.show_changes(due.send.iter().map(|name| format!("upload {name} to {}", place.to)).collect());
+            self.show_changes(
+                chains.iter().map(|name| format!("upload the changes of {name} to {}", place.to)).collect(),
+            );
             for (names, reason) in [(&due.remove, "no rule keeps it"), (&found.abandoned, "its upload was interrupted")]
             {
                 let deleted = names.iter().filter(|name| !due.send.contains(name));

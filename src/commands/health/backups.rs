@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::backup_list::follower::{FollowerRecord, RestorePoint};
 use crate::backup_list::off_site::OffSiteRecord;
 use crate::backup_list::{BackupList, Lineage};
+use crate::base::clock;
 use crate::base::duration::Span;
 use crate::base::files::free_space;
 use crate::base::hint::etcdops;
@@ -16,6 +18,7 @@ use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
 use crate::op::CallError;
 use crate::procedures::backup::access::{BackupHistory, find_denial};
+use crate::procedures::backup::follower_problems::{find_lag, find_mismatches};
 use crate::procedures::backup::space::StoreUsage;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::backup::{off_site_problems, problems, store};
@@ -31,6 +34,8 @@ const ACCESS_TIMEOUT: Span = Span::seconds(2);
 struct StoreContents {
     found: BackupList,
     sent: OffSiteRecord,
+    follower: Option<FollowerRecord>,
+    read_at: jiff::Timestamp,
     free_bytes: Option<u64>,
 }
 
@@ -38,7 +43,10 @@ fn read_contents(backup_store: &BackupStore) -> Result<StoreContents, CallError>
     let dir = backup_store.directory();
     // Some file servers list files but do not report their free space, which is no fault of the store.
     let free_bytes = free_space(dir).ok();
-    Ok(StoreContents { found: backup_store.list_protected()?, sent: store::sent(dir), free_bytes })
+    // The record comes first, so that the chains go at least as far as it says.
+    let read_at = clock::now();
+    let follower = store::read_follower_record(dir);
+    Ok(StoreContents { found: backup_store.list_protected()?, sent: store::sent(dir), follower, read_at, free_bytes })
 }
 
 /// The backup store, read in parallel: it may be on a file server that never responds.
@@ -51,6 +59,7 @@ pub(super) struct BackupStoreReading {
     pub(super) found: Option<BackupList>,
     /// When its newest verified backup of the cluster was taken.
     pub(super) newest: Option<jiff::Timestamp>,
+    pub(super) restore_point: Option<RestorePoint>,
 }
 
 impl BackupStoreReading {
@@ -95,7 +104,7 @@ impl BackupStoreReading {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         self.found = None;
         match response {
-            Ok(Ok(StoreContents { found, sent, free_bytes })) => {
+            Ok(Ok(StoreContents { found, sent, follower, read_at, free_bytes })) => {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {
                     let known = observed.merge_with_last_known(&read_last_known_state(&settings.cluster.name));
@@ -113,6 +122,15 @@ impl BackupStoreReading {
                         problems.extend(usage.find_problem(observed));
                     }
                 }
+
+                let follower = follower.filter(|record| !record.is_ended);
+                self.restore_point = follower.as_ref().and_then(|record| record.find_restore_point(&found));
+                // Without quorum there are no writes to store.
+                if let Some(record) = follower.filter(|_| observed.quorum_verified) {
+                    problems.extend(find_lag(&record, &found, &settings.cluster.backups.copies, read_at));
+                }
+                problems.extend(find_mismatches(&found));
+
                 self.found = Some(found);
                 problems
             }

@@ -294,6 +294,7 @@ async fn add_backups(
     if let Some(found) = &backup_store.found {
         health.add_backup_hints(evidence, found);
         health.newest_backup = backup_store.newest;
+        health.restore_point = backup_store.restore_point;
     }
 
     health.rehearsed = Rehearsal::read(&dirs::rehearsals(), &settings.cluster.name);

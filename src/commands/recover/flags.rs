@@ -71,6 +71,7 @@ impl RecoverArgs {
     pub(super) fn flags(&self) -> impl Iterator<Item = Flag> {
         let all = [
             (Flag::Revision, self.revision.is_some()),
+            (Flag::At, self.at.is_some()),
             (Flag::Logical, self.logical),
             (Flag::Members, !self.members.is_empty()),
             (Flag::Without, !self.without.is_empty()),
@@ -102,7 +103,7 @@ impl RecoverArgs {
 
         for flag in self.flags() {
             match flag {
-                Flag::Revision | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
+                Flag::Revision | Flag::At | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
                 Flag::Without => add(flag.name(), Some(self.without.join(","))),
                 Flag::OldDataTo => add(flag.name(), self.old_data_to.as_ref().map(OldDataPlace::to_string)),
                 Flag::Upload => add(flag.name(), self.upload.clone()),
@@ -129,6 +130,9 @@ impl RecoverArgs {
 
         if let Some(revision) = self.revision {
             command = command.arg(Flag::Revision.name()).arg(revision);
+        }
+        if let Some(at) = &self.at {
+            command = command.arg(Flag::At.name()).arg(at.timestamp());
         }
         for moved in &self.host_map {
             command = command.arg(Flag::HostMap.name()).arg(moved);

@@ -13,6 +13,7 @@ use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::backups::other_stores;
+use crate::session::backups::point::{Point, warn_of_mismatch};
 use crate::session::backups::{find_named_backup, read_backup_list, revision};
 use crate::session::connection::calls::call_backup_store;
 use crate::session::input::act_options::Parameters;
@@ -39,17 +40,24 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
         other_stores::warn_of_newer_backup(restorer.context, settings).await;
     }
 
-    let chosen = match (source, args.revision) {
-        (RestoreSource::Newest, Some(wanted)) => Chosen::Named(newest_with_revision(settings, wanted)?),
-        _ => restorer.locate(source).await?,
+    let (chosen, revision) = match (source, Point::from_flags(args.revision, args.at.as_ref())) {
+        (_, Some(Point::Time(at))) => {
+            let (chosen, revision) = Box::pin(restorer.locate_moment(source, at)).await?;
+            (chosen, Some(revision))
+        }
+        (RestoreSource::Newest, Some(Point::Revision(wanted))) => {
+            (Chosen::Named(newest_with_revision(settings, wanted)?), Some(wanted))
+        }
+        _ => (restorer.locate(source).await?, args.revision),
     };
 
-    let mut conversions = vec![args.revision.map_or(Conversion::Extract, Conversion::Rewind)];
+    let mut conversions = vec![revision.map_or(Conversion::Extract, Conversion::Rewind)];
     if args.logical {
         conversions.push(Conversion::Logical);
     }
     let mut store = read_backup_list(&settings.cluster)?;
     let mut chosen = restorer.convert_in(&mut store, chosen, &conversions).await?;
+    restorer.mention_chain(&chosen, &store);
 
     if let Some(backup) = restorer.select_forced_start(&chosen, &store)? {
         return restorer.restore(backup, "recover-from-v2-backup", args.v2_parameters()?).await;
@@ -94,6 +102,12 @@ impl Restorer<'_> {
 
     /// Brings the backup into the backup store.
     pub(super) async fn locate(&self, source: &RestoreSource) -> Result<Chosen, Failure> {
+        if let RestoreSource::Named(name) = source
+            && let Some(replayed) = Box::pin(self.locate_in_chain(name)).await?
+        {
+            return Ok(replayed);
+        }
+
         Ok(match source {
             RestoreSource::File(path) => file::locate(self, path).await?,
             RestoreSource::Kubeadm { host, path } => kubeadm_backup::locate(self, host, path).await?,
@@ -164,7 +178,10 @@ impl Restorer<'_> {
     ) -> Result<Chosen, Failure> {
         let source = &from.manifest.name;
         match conversion {
-            Conversion::Rewind(wanted) => revision::check_available(store, from, wanted, "--from-backup")?,
+            Conversion::Rewind(wanted) => {
+                revision::check_available(store, from, wanted, "--from-backup")?;
+                warn_of_mismatch(&self.context.ui, from, wanted);
+            }
             Conversion::Logical if from.manifest.content.keys == 0 => {
                 return Err(Failure::usage(format!("backup {source} has no keys of the v3 API"))
                     .cause("nothing was changed")

@@ -3,6 +3,7 @@
 use tokio::task::block_in_place;
 
 use super::off_site::parse_backup_name;
+use crate::backup_list::chain::split_revision;
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::cluster::description::ClusterDescription;
 use crate::procedures::backup::off_site_choice::add_copies;
@@ -67,7 +68,10 @@ impl<'a> KnownBackups<'a> {
     fn find_chosen(&self, list: &BackupList) -> Option<StoredBackup> {
         let cluster = &self.settings.cluster;
         match self.method {
-            Method::Backup(RestoreSource::Named(name)) => find_named_backup(&cluster.name, list, name).ok().cloned(),
+            Method::Backup(RestoreSource::Named(name)) => {
+                let base = || list.find(split_revision(name)?.0);
+                find_named_backup(&cluster.name, list, name).ok().or_else(base).cloned()
+            }
             Method::Backup(RestoreSource::Url(url)) => list.find(parse_backup_name(url)).cloned(),
             Method::Backup(RestoreSource::File(path)) => {
                 block_in_place(|| self.store.open_file(&path.to_string_lossy())).ok()

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use jiff::Timestamp;
+
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
 use crate::backup_list::StoredBackup;
@@ -9,28 +11,26 @@ use crate::backup_list::off_site::is_url;
 use crate::base::hint::{Hint, etcdops};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::off_site_choice::Gaps;
-use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
 use crate::session::connection::calls::call_backup_store_with_progress;
 use crate::session::last_known::remembered::load_lineage;
 use crate::session::{Exit, Failure};
 use crate::ui::transfer_progress::TransferProgress;
 
-/// Fetches the backup with this name or URL, or else the newest. `None`: no off-site copy is involved.
+/// Fetches the backup with this name or URL, or else the newest. `None`: neither an off-site copy nor a chain is involved.
 pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {
-    let Restorer { context, options, settings, transport, .. } = *restorer;
-    let ui = &context.ui;
     let is_by_url = wanted.is_some_and(is_url);
-    if settings.cluster.backups.copies.is_empty() && !is_by_url {
-        return Ok(None);
-    }
-
     let backup = match wanted {
         None => Box::pin(find_default(restorer)).await?,
         Some(url) if is_by_url => Some(Box::pin(find_by_url(restorer, url)).await?),
+        Some(_) if restorer.settings.cluster.backups.copies.is_empty() => None,
         Some(name) => Box::pin(find_by_name(restorer, name)).await?,
     };
     let Some(backup) = backup else { return Ok(None) };
+
+    if backup.chain_base().is_some() {
+        return Box::pin(restorer.replay(&backup)).await.map(Some);
+    }
 
     let name = backup.manifest.name.clone();
     if !is_url(&backup.path) {
@@ -38,17 +38,26 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         return Ok(is_by_url.then_some(Chosen::Named(name)));
     }
 
+    let is_fetched = Box::pin(fetch(restorer, &name, &backup.path)).await?;
+    Ok(Some(if is_fetched { Chosen::Named(name) } else { Chosen::Previewed(Box::new(backup)) }))
+}
+
+/// Downloads the backup at `url` with its chain, unless the plan is only shown. Returns whether it did.
+pub(super) async fn fetch(restorer: &Restorer<'_>, name: &str, url: &str) -> Result<bool, Failure> {
+    let Restorer { context, options, transport, .. } = *restorer;
+    let ui = &context.ui;
+
     if options.manual || options.plan_out.is_some() {
-        return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", backup.path))
+        return Err(Failure::refused(format!("backup {name} is only in {url}, and must be fetched first"))
             .cause("nothing was changed")
-            .hint(etcdops("backups fetch").arg(&name) + ", then repeat this command"));
+            .hint(etcdops("backups fetch").arg(name) + ", then repeat this command"));
     }
     if options.plan {
-        ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", backup.path));
-        return Ok(Some(Chosen::Previewed(Box::new(backup))));
+        ui.info(&format!("Backup {name} is only in {url}. Without --plan it is fetched first."));
+        return Ok(false);
     }
 
-    let op = BackupStoreOp::Download { name: name.clone() };
+    let op = BackupStoreOp::Download { name: name.to_owned() };
     let downloaded = call_backup_store_with_progress(transport, op, BACKUP_TIMEOUT, &TransferProgress::new(ui)).await;
     ui.set_status(None);
     downloaded.map_err(|error| {
@@ -57,16 +66,14 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
             .hint(Hint::when("choose another backup", etcdops("backups list")))
     })?;
 
-    ui.info(&format!("Fetched backup {name} from {}.", backup.path));
-    Ok(Some(Chosen::Named(name)))
+    ui.info(&format!("Fetched backup {name} from {url}."));
+    Ok(true)
 }
 
 async fn find_default(restorer: &Restorer<'_>) -> Result<Option<StoredBackup>, Failure> {
     let cluster = &restorer.settings.cluster;
-    let mut all = read_backup_list(cluster)?;
-    restorer.context.ui.set_status(Some("Listing off-site copies"));
-    let gaps = add_off_site_copies(restorer.settings, restorer.transport, &mut all).await;
-    restorer.context.ui.set_status(None);
+    let (all, gaps) = restorer.list_all_backups().await?;
+    let all = all.with_chain_ends(Timestamp::MAX);
 
     let backup = all.default_for_restore(&load_lineage(&all, cluster), restorer.context.now());
     refuse_doubtful_choice(restorer, &gaps, backup)?;

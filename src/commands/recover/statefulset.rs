@@ -1,6 +1,7 @@
 //! `recover --manual` for a StatefulSet: prints the procedure.
 
-use super::RecoverArgs;
+use super::from_backup::Chosen;
+use super::{RecoverArgs, Restorer};
 use crate::backup_list::{BackupList, Lineage, StoredBackup};
 use crate::base::hint::{Command, etcdops};
 use crate::base::id::RunId;
@@ -16,22 +17,18 @@ use crate::session::backups::off_site::refuse_if_bucket_may_be_newer;
 use crate::session::backups::reader::{BackupReader, require_v3_data, resolve_file_path};
 use crate::session::connection::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::last_known::remembered::{load_lineage, read_last_record};
-use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, backups};
-use crate::transport::Transport;
+use crate::session::{Exit, Failure, backups};
 
-pub(super) async fn run(
-    context: &Context,
-    args: &RecoverArgs,
-    set: &StatefulSet,
-    settings: &Settings,
-    transport: &dyn Transport,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, set: &StatefulSet) -> Result<Exit, Failure> {
+    let Restorer { context, settings, transport, .. } = *restorer;
     let cluster = &settings.cluster;
     let method = args.method()?;
     refuse_unless_manual(set, &args.act, suggest_manual(&method))?;
 
-    let store = backups::read_backup_list(cluster)?;
+    if let Some(store) = transport.backup_store() {
+        tokio::task::block_in_place(|| store.verify_latest_chain());
+    }
+    let store = backups::read_backup_list(cluster)?.with_chain_ends(context.now());
     let lineage = load_lineage(&store, cluster);
     if args.flags().next().is_some() {
         return Err(unsupported_error(set));
@@ -42,7 +39,8 @@ pub(super) async fn run(
     }
     let backup = match &method {
         Method::Backup(source) => {
-            Some(find_backup(context, settings, source, &store, &lineage)?.ok_or_else(|| unsupported_error(set))?)
+            let found = Box::pin(find_backup(restorer, source, &store, &lineage)).await?;
+            Some(found.ok_or_else(|| unsupported_error(set))?)
         }
         _ => None,
     };
@@ -73,21 +71,30 @@ pub(super) async fn run(
 }
 
 /// `None`: the source is not on this machine.
-fn find_backup(
-    context: &Context,
-    settings: &Settings,
+async fn find_backup(
+    restorer: &Restorer<'_>,
     source: &RestoreSource,
     store: &BackupList,
     lineage: &Lineage,
 ) -> Result<Option<StoredBackup>, Failure> {
+    let Restorer { context, settings, .. } = *restorer;
     let name = match source {
         RestoreSource::Newest => {
             let newest = store.default_for_restore(lineage, context.now());
-            return Ok(Some(newest.ok_or_else(|| backups::no_backups_error(&settings.cluster.name))?.clone()));
+            let newest = newest.ok_or_else(|| backups::no_backups_error(&settings.cluster.name))?;
+            if newest.chain_base().is_none() {
+                return Ok(Some(newest.clone()));
+            }
+            newest.manifest.name.clone()
         }
         RestoreSource::Named(name) => name.clone(),
         RestoreSource::File(path) => path.display().to_string(),
         RestoreSource::Url(_) | RestoreSource::Kubeadm { .. } => return Ok(None),
+    };
+
+    let name = match restorer.locate_in_chain(&name).await? {
+        Some(Chosen::Named(saved)) => saved,
+        _ => name,
     };
 
     // The steps may run in another directory.

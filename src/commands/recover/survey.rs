@@ -1,6 +1,7 @@
 //! Examines what a recovery could start from: the members, the data on each host, and the backups.
 
 use futures_util::future::join;
+use jiff::Timestamp;
 
 use super::{BACKUP_TIMEOUT, Restorer};
 use crate::backup_list::BackupList;
@@ -46,7 +47,7 @@ pub(super) struct Survey {
     pub(super) backups: Vec<BackupFound>,
     pub(super) record: Option<LastKnown>,
     pub(super) goal: Goal,
-    /// The backup store with the off-site copies.
+    /// The backup store with the off-site copies and the ends of the chains.
     pub(super) store: BackupList,
     pub(super) off_site_gaps: Gaps,
     pub(super) attempts: FailedRecoveries,
@@ -99,6 +100,7 @@ impl Survey {
         let query = || {
             join(planner::find_without(cluster, dead, transport, timeout), leftovers::ask(&hosts, transport, timeout))
         };
+        let observed_at = context.now();
         let deadline = Deadline::start(transport, timeout);
         let (mut found, mut leftovers) = observe_after_logins(query).await;
         if wait_for_slow_members(context, &found.evidence, dead, transport, deadline).await != WaitResult::Unchanged {
@@ -120,6 +122,8 @@ impl Survey {
 
         let mut store = list_local_backups(restorer).await;
         let off_site_gaps = add_off_site_copies(restorer.settings, transport, &mut store).await;
+        let store =
+            store.with_chain_ends(if found.evidence.observed.is_serving() { observed_at } else { Timestamp::MAX });
         if let Some(doubt) = off_site_gaps.describe_doubt(store.regular().find(|backup| backup.manifest.is_good())) {
             ui.warn(&doubt);
         }
@@ -239,6 +243,10 @@ fn update_record(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRuns
 
 /// An unreadable backup store counts as empty, because it does not rule out the other methods.
 async fn list_local_backups(restorer: &Restorer<'_>) -> BackupList {
+    if let Some(store) = restorer.transport.backup_store() {
+        tokio::task::block_in_place(|| store.verify_latest_chain());
+    }
+
     match fetch_backup_list(restorer.transport, BACKUP_TIMEOUT).await {
         Ok(stored) => stored,
         Err(error) => {
@@ -302,6 +310,7 @@ pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: O
     let cluster = &restorer.settings.cluster;
     let known = found.known(read_last_record(&cluster.name).as_ref()).with_chosen_host(source);
     let store = read_backup_list(cluster).unwrap_or_default();
+    let store = store.with_chain_ends_unless(found.evidence.observed.is_serving());
     found.assess(cluster, History::with_store(cluster, &known, &store, restorer.context.now()))
 }
 

@@ -3,9 +3,10 @@
 //! The database has its entries in the order of revisions. They are sorted by key in bounded memory, without their values, so that a database
 //! of any size can be listed, measured and compared.
 
+mod compaction;
 pub(crate) mod difference;
+mod replay;
 mod revisions;
-mod rewind;
 pub mod rewrite;
 mod selection;
 mod sorter;
@@ -25,8 +26,8 @@ use super::key_value::{KeyValue, Revision, RevisionKey};
 use super::source::ReadAt;
 
 pub use difference::{KeyDifference, diff_keys};
+pub use replay::{ChangeVisitor, KeptHistory, REVIVED_LEASE_TTL, Replay};
 pub use revisions::read_revision_range;
-pub use rewind::{REVIVED_LEASE_TTL, write_rewound};
 pub use rewrite::write_logical_copy;
 pub use selection::{Selection, parse_namespace};
 pub use sorter::{EntrySummary, Sorted, Sorter};
@@ -161,6 +162,13 @@ pub struct DatabaseEntry<'b> {
     pub bytes: u64,
 }
 
+impl<'b> DatabaseEntry<'b> {
+    fn decode(key: RevisionKey, value: &'b [u8]) -> Option<Self> {
+        let RevisionKey { revision, deleted } = key;
+        Some(Self { revision, deleted, stored: KeyValue::decode(value)?, bytes: (key.size() + value.len()) as u64 })
+    }
+}
+
 /// Visits the entries in revision order.
 pub fn for_each_entry<S: ReadAt + ?Sized>(
     source: &S,
@@ -169,13 +177,12 @@ pub fn for_each_entry<S: ReadAt + ?Sized>(
     let database = Database::open(source)?;
     let (bucket, mut visited) = find_key_bucket(&database)?;
     database.walk_bucket(&bucket, &mut visited, |page, key, value| {
-        let invalid_entry = || Damage::page(page, "holds an entry that is not a key of a client");
-        let RevisionKey { revision, deleted } = RevisionKey::parse(key).ok_or_else(invalid_entry)?;
-        let stored = KeyValue::decode(value).ok_or_else(invalid_entry)?;
+        let entry = RevisionKey::parse(key).and_then(|key| DatabaseEntry::decode(key, value));
+        let entry = entry.ok_or_else(|| Damage::page(page, "holds an entry that is not a key of a client"))?;
         // `snapshot restore --bump-revision` leaves an entry without a key.
-        if stored.key.is_empty() {
+        if entry.stored.key.is_empty() {
             return Ok(());
         }
-        visit(DatabaseEntry { revision, deleted, stored, bytes: (key.len() + value.len()) as u64 })
+        visit(entry)
     })
 }

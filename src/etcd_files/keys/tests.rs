@@ -89,7 +89,9 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
         }
         assert!(as_of(count + 2).is_err());
 
-        let copy = write_rewound(&as_of(count).unwrap(), tempfile::tempfile().unwrap()).unwrap();
+        let copy = Replay::without_changes(&as_of(count).unwrap())
+            .write(KeptHistory::All, tempfile::tempfile().unwrap())
+            .unwrap();
         assert_eq!(read_revision_range(&copy).unwrap(), 1..=count);
         let database = Database::open(&copy).unwrap();
         let leases = database.read_buckets(&mut database.new_visited_set()).unwrap().remove(1);

@@ -26,6 +26,7 @@ pub(crate) fn sample_manifest(name: &str, taken: Timestamp) -> Manifest {
         salvaged: None,
         moved_from: None,
         restored_as: Vec::new(),
+        chain_mismatch: None,
         attachments: Attachments::default(),
         taken_after: Vec::new(),
         verified: Some(Verified { at: taken, run: None, digest: None, boot: None }),

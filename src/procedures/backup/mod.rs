@@ -10,6 +10,7 @@ pub mod accepted;
 pub mod access;
 pub mod checks;
 pub mod choice;
+pub mod follower_problems;
 pub mod naming;
 pub mod off_site_choice;
 pub mod off_site_problems;

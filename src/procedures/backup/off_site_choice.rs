@@ -36,7 +36,12 @@ impl Gaps {
     }
 }
 
-/// Adds the copies of backups that are missing or damaged in `backup_list`.
+fn is_better(copy: &StoredBackup, known: &StoredBackup) -> bool {
+    let has_longer_chain = copy.manifest.damage.is_none() && copy.last_revision() > known.last_revision();
+    known.manifest.damage.is_some() || has_longer_chain && known.manifest.chain_mismatch.is_none()
+}
+
+/// Adds the copies of backups that are missing or damaged in `backup_list`, or whose chains are shorter there.
 pub fn add_copies(backup_list: &mut BackupList, locations: Vec<OffSiteCopies>) -> Gaps {
     let backups = std::mem::take(&mut backup_list.backups).into_iter();
     let mut by_name: BTreeMap<String, StoredBackup> =
@@ -65,7 +70,7 @@ pub fn add_copies(backup_list: &mut BackupList, locations: Vec<OffSiteCopies>) -
             }
             match by_name.entry(name) {
                 Entry::Vacant(entry) => _ = entry.insert(copy),
-                Entry::Occupied(mut entry) if entry.get().manifest.damage.is_some() => _ = entry.insert(copy),
+                Entry::Occupied(mut entry) if is_better(&copy, entry.get()) => _ = entry.insert(copy),
                 Entry::Occupied(_) => {}
             }
         }

@@ -1,6 +1,6 @@
 //! Decides which off-site copies are sent and which are deleted. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
@@ -42,6 +42,17 @@ pub fn due(
     let there_afterwards: BTreeSet<&String> = intact_names.iter().copied().chain(&send).collect();
     all.retain(|backup| there_afterwards.contains(&backup.manifest.name));
     SyncPlan { remove: retention::leaving(&all, keep, now), send }
+}
+
+/// The names of the backups whose chains go further than those of their intact copies.
+pub fn list_longer_chains(backup_store: &[StoredBackup], there: &[StoredBackup]) -> Vec<String> {
+    let intact = there.iter().filter(|copy| copy.manifest.damage.is_none());
+    let copied: BTreeMap<&String, u64> = intact.map(|copy| (&copy.manifest.name, copy.last_revision())).collect();
+
+    let longer = backup_store
+        .iter()
+        .filter(|backup| copied.get(&backup.manifest.name).is_some_and(|end| *end < backup.last_revision()));
+    longer.map(|backup| backup.manifest.name.clone()).collect()
 }
 
 #[cfg(test)]

@@ -34,6 +34,7 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - Of each period (in UTC), the newest backup is kept.
 /// - These stay regardless of the rules: the newest verified backup, the newest one that a recovery chooses automatically (the former may be a cold
 ///   copy, or a file that does not name its cluster), and the last one of each cluster.
+/// - A chain is part of its base. The base stays while its chain has the latest writes.
 /// - The last backup with v2 keys stays while newer ones fail to save them.
 /// - A backup that is dated after `now` stays and is not counted, because its age is unknown.
 /// - A backup with a [`Protection`] stays.
@@ -94,6 +95,10 @@ fn list_reasons_to_keep(backups: &[StoredBackup], keep: &Keep) -> Vec<Vec<String
         reasons[place].push("last backup with v2 keys".to_owned());
     }
 
+    if let Some(place) = find_latest_changes(backups) {
+        reasons[place].push("has the latest changes".to_owned());
+    }
+
     // Each rule keeps the newest backup of each of its most recent periods.
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     for (rule, limit, period) in rules(keep) {
@@ -113,6 +118,16 @@ fn find_newest(backups: &[StoredBackup], fits: fn(&Manifest) -> bool) -> Option<
     backups.iter().position(|backup| {
         is_own(backup) && backup.manifest.is_good() && backup.manifest.is_original() && fits(&backup.manifest)
     })
+}
+
+/// The position of the backup whose chain has later writes than any other backup or chain.
+fn find_latest_changes(backups: &[StoredBackup]) -> Option<usize> {
+    let newest = backups.iter().position(counts)?;
+    let end_of = |backup: &StoredBackup| backup.chain.as_ref().map_or(backup.manifest.taken, |chain| chain.last_write);
+
+    let own = (newest..backups.len()).filter(|place| is_own(&backups[*place]) && backups[*place].manifest.is_good());
+    let latest = own.min_by_key(|place| Reverse(end_of(&backups[*place])))?;
+    (latest != newest).then_some(latest)
 }
 
 /// The position of the last backup with v2 keys, if all later ones have failed to save them.
@@ -138,7 +153,7 @@ impl Upcoming {
         let mut all = backups.to_vec();
         if let Some(model) = backups.iter().chain(others).find(|backup| counts(backup)) {
             all.extend((0..self.count).map(|number| {
-                let mut placeholder = StoredBackup { protection: None, ..model.clone() };
+                let mut placeholder = StoredBackup { protection: None, chain: None, ..model.clone() };
                 let manifest = &mut placeholder.manifest;
                 // No backup can have a name with a space.
                 manifest.name = format!("upcoming {number}");
@@ -232,6 +247,7 @@ fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
 mod tests {
     use super::*;
     use crate::backup_list::BackupList;
+    use crate::backup_list::chain::tests::followed;
     use crate::backup_list::samples::during_alarm;
     use crate::backup_list::samples::{keep_last, sample};
     use crate::cluster::member::Id;
@@ -280,6 +296,15 @@ mod tests {
         // The keys were dropped, as after a migration to v3.
         backups[0].manifest.source.v2_error = None;
         assert_eq!(kept(&backups, &keep_last(1)), ["b0"]);
+    }
+
+    #[test]
+    fn the_base_with_the_latest_writes_stays() {
+        let expired = |new: StoredBackup| leaving(&[new, followed("old", 10, &[(11, 30)])], &keep_last(1), NOW);
+
+        assert_eq!(expired(followed("new", 20, &[])), [""; 0]);
+        assert_eq!(expired(followed("new", 20, &[(11, 30)])), ["old"]);
+        assert_eq!(expired(followed("new", 35, &[])), ["old"]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use super::changes::AdvisedPutBack;
 use super::problems;
 use super::writes::{self, Writes, writes};
 use crate::backup_list::BackupList;
+use crate::backup_list::follower::RestorePoint;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::description::Difference;
 use crate::cluster::host::ClusterConfig;
@@ -80,6 +81,8 @@ pub struct Health {
     pub ignored: Vec<Code>,
     /// When the newest verified backup was taken.
     pub newest_backup: Option<Timestamp>,
+    /// How far the changes of a follower go.
+    pub restore_point: Option<RestorePoint>,
     /// For the endpoint of each member, when the first of its certificates expires.
     pub certificate_ends: BTreeMap<String, Timestamp>,
     /// The texts of the problems that an unfinished run explains.

@@ -42,6 +42,11 @@ impl Timer {
         format!("{}.service", self.name)
     }
 
+    /// The service of `backup --follow` that belongs to this backup timer.
+    pub fn follower_unit(&self) -> String {
+        format!("{}.service", self.name.replacen(Task::Backup.name(), "follow", 1))
+    }
+
     /// The command line of `systemctl` or `journalctl` for the manager of this timer.
     pub fn build_argv(&self, tool: &str, args: &[&str]) -> Vec<String> {
         let manager = if self.is_user_unit { &["--user"][..] } else { &[] };

@@ -29,6 +29,7 @@ pub enum Method {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flag {
     Revision,
+    At,
     Logical,
     Members,
     Without,
@@ -48,6 +49,7 @@ impl Flag {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Revision => "--revision",
+            Self::At => "--at",
             Self::Logical => "--logical",
             Self::Members => "--hosts",
             Self::Without => "--without",
@@ -114,7 +116,7 @@ impl Method {
         let restores =
             matches!(self, Self::Backup(_) | Self::DataDir(_) | Self::Salvage(_) | Self::SurvivorThenRestore(_));
         match flag {
-            Flag::Revision => matches!(self, Self::Backup(_)),
+            Flag::Revision | Flag::At => matches!(self, Self::Backup(_)),
             Flag::DisableAuth => matches!(self, Self::Backup(_) | Self::DataDir(_)),
             Flag::NewCa => matches!(self, Self::Backup(_) | Self::Full),
             Flag::ThenRestore => matches!(self, Self::Survivor(_) | Self::SurvivorThenRestore(_)),

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::backup_list::chain::name_copy_at_revision;
 use crate::backup_list::off_site::is_url;
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::files::sanitize_file_name;
@@ -65,7 +66,7 @@ impl RestoreSource {
 pub enum Conversion {
     /// Takes the database out of a data directory.
     Extract,
-    /// Leaves out the revisions after this one.
+    /// Gives the keys as of this revision, from the history in the file or from the chain.
     Rewind(u64),
     /// Writes the keys into a new database, which every etcd version can restore.
     Logical,
@@ -85,7 +86,7 @@ impl Conversion {
     pub fn name(self, from: &str) -> String {
         sanitize_file_name(&match self {
             Self::Extract => format!("{from}-db"),
-            Self::Rewind(revision) => format!("{from}-rev-{revision}"),
+            Self::Rewind(revision) => name_copy_at_revision(from, revision),
             Self::Logical => format!("{from}-logical"),
             Self::DisableAuth => format!("{from}-no-auth"),
         })
@@ -117,7 +118,10 @@ impl Conversion {
 
     /// The result, as far as it is known without the conversion. It keeps the path of `from`.
     pub fn preview(self, from: &StoredBackup) -> StoredBackup {
-        let mut backup = from.clone();
+        let mut backup = match self {
+            Self::Rewind(revision) if from.needs_chain_for(revision) => from.replayed_to(revision),
+            _ => from.clone(),
+        };
         let manifest = &mut backup.manifest;
         manifest.name = self.name(&from.manifest.name);
 
@@ -134,7 +138,7 @@ impl Conversion {
         match self {
             Self::Extract => {}
             Self::Rewind(revision) => {
-                extracted.rewound = Some(Rewound { revision, source_revision: manifest.content.revision });
+                extracted.rewound = Rewound::of(from.manifest.content.store_revision(), from.last_revision(), revision);
                 manifest.content.revision = revision;
             }
             Self::Logical => extracted.logical = true,
@@ -159,6 +163,11 @@ impl Conversion {
 
 /// Whether `result` is a good backup that was made by rewinding `source` to this revision.
 fn is_rewound_from(result: &Manifest, source: &Manifest, revision: u64) -> bool {
+    if result.replayed().is_some() {
+        let is_of_source = result.extracted.as_ref().is_some_and(|extracted| extracted.from == source.name);
+        return result.is_good() && is_of_source && result.content.store_revision() == revision;
+    }
+
     let has_revision = result.rewound().is_some_and(|rewound| rewound.revision == revision);
     result.is_good() && result.taken == source.taken && has_revision
 }

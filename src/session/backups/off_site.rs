@@ -1,5 +1,7 @@
 //! Takes the off-site copies into account when etcdops chooses a backup.
 
+use jiff::Timestamp;
+
 use super::read_backup_list;
 use crate::backup_list::BackupList;
 use crate::backup_list::off_site::is_url;
@@ -38,6 +40,7 @@ pub(crate) async fn refuse_if_bucket_may_be_newer(
 
     let mut all = read_backup_list(cluster)?;
     let gaps = Box::pin(add_off_site_copies(settings, transport, &mut all)).await;
+    let all = all.with_chain_ends(Timestamp::MAX);
     let newest = all.default_for_restore(&load_lineage(&all, cluster), context.now());
 
     let refuse = |reason| Failure::refused(format!("cannot select a backup: {reason}")).cause("nothing was changed");
@@ -46,7 +49,8 @@ pub(crate) async fn refuse_if_bucket_may_be_newer(
     }
     if let Some(copy) = newest.filter(|backup| is_url(&backup.path)) {
         let reason = format!("the newest backup is only in {}", copy.path);
-        return Err(refuse(reason).hint(etcdops("backups fetch").arg(&copy.manifest.name)));
+        let name = copy.chain_base().unwrap_or(&copy.manifest.name);
+        return Err(refuse(reason).hint(etcdops("backups fetch").arg(name)));
     }
     Ok(())
 }

@@ -5,9 +5,11 @@ use std::path::Path;
 use tokio::task::block_in_place;
 
 use super::import::{report_selected_backup, suggest_import_fix};
+use super::point::{Point, choose_base, find_revision, wait_for_follower, warn_of_mismatch};
 use super::{find_named_backup, read_backup_list, revision, select_backup};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::moment::Moment;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{Damage, Manifest};
 use crate::op::CallError;
@@ -143,14 +145,40 @@ impl<'a> BackupReader<'a> {
         Ok(backup)
     }
 
-    /// The named backup, which must have the revision. Without a name, the newest backup that has it.
-    pub(crate) fn find_at_revision(
-        &self,
+    /// The named backup, which must have the point, and the revision of that point. Without a name, the newest backup
+    /// that has it.
+    pub(crate) async fn find_at(
+        &mut self,
         name: Option<&str>,
-        wanted: Option<u64>,
+        point: Option<Point<'_>>,
         backup_flag: &str,
-    ) -> Result<StoredBackup, Failure> {
-        let Some(wanted) = wanted else { return self.find(name) };
+    ) -> Result<(StoredBackup, Option<u64>), Failure> {
+        let (backup, revision) = match point {
+            None => return Ok((self.find(name)?, None)),
+            Some(Point::Revision(revision)) => (self.find_at_revision(name, revision, backup_flag)?, revision),
+            Some(Point::Time(at)) => {
+                let base = self.find_base(name, at).await?;
+                let revision = find_revision(&self.context.ui, &self.backup_store(&base.manifest.name), &base, at)?;
+                (base, revision)
+            }
+        };
+        warn_of_mismatch(&self.context.ui, &backup, revision);
+        Ok((backup, Some(revision)))
+    }
+
+    /// The named backup, or else any, whose chain has this time.
+    pub(crate) async fn find_base(&mut self, name: Option<&str>, at: &Moment) -> Result<StoredBackup, Failure> {
+        let mut follower = None;
+        if let Some(settings) = &self.settings {
+            follower = wait_for_follower(&settings.cluster, at.timestamp()).await;
+            self.backup_list = read_backup_list(&settings.cluster)?;
+        }
+
+        let named = name.map(|name| self.find(Some(name))).transpose()?;
+        choose_base(&self.backup_list, follower.as_ref(), named.as_ref(), at).cloned()
+    }
+
+    fn find_at_revision(&self, name: Option<&str>, wanted: u64, backup_flag: &str) -> Result<StoredBackup, Failure> {
         let newest = self.backup_list.backups.iter().find(|backup| !backup.manifest.is_altered());
         let chosen =
             newest.map(|newest| revision::choose_backup(&self.backup_list, newest, wanted).manifest.name.as_str());
@@ -162,6 +190,8 @@ impl<'a> BackupReader<'a> {
     pub(crate) fn open(&self, backup: &StoredBackup, revision: Option<u64>) -> Result<DatabasePart, Failure> {
         let name = &backup.manifest.name;
         require_v3_data(backup)?;
+        let in_chain = revision.filter(|revision| backup.needs_chain_for(*revision));
+        let backup = &in_chain.map_or_else(|| backup.clone(), |revision| backup.replayed_to(revision));
         let plain =
             self.backup_store(name).plain(backup).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));

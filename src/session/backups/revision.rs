@@ -17,12 +17,17 @@ fn find_newest_with_revision<'s>(
     reference: &Manifest,
     revision: u64,
 ) -> Option<&'s StoredBackup> {
-    let candidates = backup_list.backups.iter().filter(|StoredBackup { manifest, .. }| {
+    let candidates = backup_list.backups.iter().filter(|backup| {
+        let manifest = &backup.manifest;
         let cluster_ids = reference.source.cluster_id.zip(manifest.source.cluster_id);
         let is_same_cluster = cluster_ids.is_none_or(|(one, other)| one == other);
-        is_same_cluster && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
+        is_same_cluster && manifest.is_good() && !manifest.is_altered() && backup.revisions().contains(&revision)
     });
-    candidates.min_by_key(|backup| (backup.manifest.may_have_wrong_data(), backup.manifest.source.cluster_id.is_none()))
+    candidates.min_by_key(|backup| {
+        let manifest = &backup.manifest;
+        let has_wrong_chain = manifest.chain_mismatch.is_some() && backup.needs_chain_for(revision);
+        (manifest.may_have_wrong_data() || has_wrong_chain, manifest.source.cluster_id.is_none())
+    })
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
@@ -42,7 +47,7 @@ pub(crate) fn check_available(
     backup_flag: &str,
 ) -> Result<(), Failure> {
     let name = &backup.manifest.name;
-    let available = backup.manifest.revisions();
+    let available = backup.revisions();
     if available.contains(&revision) {
         return Ok(());
     }
@@ -54,6 +59,10 @@ pub(crate) fn check_available(
     } else {
         Failure::refused(format!("cannot read revision {revision}: it is newer than the backup"))
             .cause(format!("The last revision in backup {name} is {}.", available.end()))
+    };
+    let failure = match backup.chain.as_ref().and_then(|chain| chain.ends_early.as_ref()) {
+        Some(reason) if !is_compacted => failure.cause(format!("Its changes end early, because {reason}.")),
+        _ => failure,
     };
     Err(match find_newest_with_revision(backup_list, &backup.manifest, revision) {
         Some(other) => failure

@@ -1,17 +1,41 @@
 //! Signal handling. During a run, the first Ctrl-C or a hangup stops after the current call, and a second Ctrl-C stops
 //! immediately. Polling commands exit on the first signal.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 
 use crate::engine::run::interrupt::Interrupt;
 use crate::ui::Ui;
 
 static SHARED: OnceLock<Arc<Interrupt>> = OnceLock::new();
 
+/// The command is a service that goes on between its runs, and reports its own end.
+static IS_SERVICE: AtomicBool = AtomicBool::new(false);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shutdown {
+    /// Ctrl-C.
+    ByOperator,
+    Other,
+}
+
+/// For a service: listens from now on, in the background.
+pub(crate) fn watch_for_shutdown() -> watch::Receiver<Option<Shutdown>> {
+    IS_SERVICE.store(true, Ordering::Relaxed);
+    let (sender, receiver) = watch::channel(None);
+    tokio::spawn(async move { sender.send_replace(Some(wait_for_signal().await)) });
+    receiver
+}
+
 /// Resolves on SIGINT, SIGTERM or SIGHUP.
 pub(crate) async fn wait_for_shutdown() {
+    wait_for_signal().await;
+}
+
+async fn wait_for_signal() -> Shutdown {
     let wait = |kind: SignalKind| async move {
         match signal(kind) {
             Ok(mut signals) => {
@@ -21,9 +45,9 @@ pub(crate) async fn wait_for_shutdown() {
         }
     };
     tokio::select! {
-        () = wait(SignalKind::interrupt()) => {}
-        () = wait(SignalKind::terminate()) => {}
-        () = wait(SignalKind::hangup()) => {}
+        () = wait(SignalKind::interrupt()) => Shutdown::ByOperator,
+        () = wait(SignalKind::terminate()) => Shutdown::Other,
+        () = wait(SignalKind::hangup()) => Shutdown::Other,
     }
 }
 
@@ -66,7 +90,7 @@ fn install_handlers(ui: &Arc<Ui>) -> Arc<Interrupt> {
                     }
                     continue;
                 }
-                if interrupt.press() == 1 {
+                if interrupt.press() == 1 && !IS_SERVICE.load(Ordering::Relaxed) {
                     ui.warn("stopping after the current step. Press Ctrl-C again to stop now, which leaves its outcome unknown.");
                 }
             }

@@ -2,6 +2,7 @@
 
 mod changes;
 mod command;
+mod follower;
 mod install;
 mod interval;
 pub mod job;
@@ -50,6 +51,29 @@ pub async fn install(
     policy: &[String],
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
+    install_units(context, task, every, subcommand, policy, false, options).await
+}
+
+/// Like [`install`]. With `follows`, it also installs the service of the follower. One that is installed already stays.
+pub async fn install_backup(
+    context: &Context,
+    every: Span,
+    subcommand: Vec<String>,
+    follows: bool,
+    options: &ActOptions,
+) -> Result<Exit, Failure> {
+    install_units(context, Task::Backup, every, subcommand, &[], follows, options).await
+}
+
+async fn install_units(
+    context: &Context,
+    task: Task,
+    every: Span,
+    subcommand: Vec<String>,
+    policy: &[String],
+    adds_follower: bool,
+    options: &ActOptions,
+) -> Result<Exit, Failure> {
     machine::require_linux("a systemd timer")?;
     let settings = context.settings().await?;
     command::refuse_shell_settings(&settings)?;
@@ -57,6 +81,8 @@ pub async fn install(
     let cluster = &settings.cluster.name;
     let timer = name_own_timer(task, cluster);
     let job = describe_own_job(task, Some(timer.clone()), every);
+    let is_follower_installed = UnitFiles::load(task, &timer, None)?.has_follower();
+    let has_follower = adds_follower || is_follower_installed;
     let units = Units {
         task,
         cluster: cluster.clone(),
@@ -64,24 +90,33 @@ pub async fn install(
         argv: command::build_argv(context, &settings, &job, &timer, subcommand)?,
         environment: command::select_environment(context, &settings, task, &timer),
         is_user_unit: timer.is_user_unit,
+        has_follower,
     };
     let texts = units.render().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
 
     let installation = Installation {
-        files: UnitFiles::load(&timer, Some(texts))?,
+        files: UnitFiles::load(task, &timer, Some(texts))?,
         records: JobRecords::of_cluster(&settings.cluster)?,
         needs_lingering: timer.is_user_unit && !systemd::is_lingering().await,
         job,
         timer,
     };
     let Installation { timer, files, .. } = &installation;
-    show_plan(context, &TimerPlan { task, timer, files, commands: installation.list_commands(), policy }, options)?;
+    let mut commands = installation.list_commands();
+    if has_follower {
+        commands.extend(follower::list_start_commands(timer));
+    }
+    show_plan(context, &TimerPlan { task, timer, files, commands, policy }, options)?;
     if options.is_dry_run() {
         return Ok(Exit::Done);
     }
 
     require_systemd(task, every)?;
+    if has_follower && !is_follower_installed {
+        follower::require_no_other(&settings.cluster)?;
+    }
     let question = match task {
+        Task::Backup if has_follower => format!("Follow {cluster} from now on, with a new base every {every}?"),
         Task::Backup => format!("Back up {cluster} now, and then every {every} with this timer?"),
         Task::Rehearse => format!("Rehearse a recovery of {cluster} now, and then every {every} with this timer?"),
         Task::Repair => format!("Repair {cluster} by this policy, with a pass every {every}?"),
@@ -90,7 +125,14 @@ pub async fn install(
     confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
 
     installation.apply(context).await?;
+    if has_follower {
+        follower::start(context, &settings.cluster, timer).await?;
+    }
+
     print_installed(context, &settings, task, every, timer);
+    if has_follower {
+        context.ui.info(&format!("Every write is stored by {}.", timer.follower_unit()));
+    }
     Ok(Exit::Done)
 }
 
@@ -99,7 +141,7 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     let settings = context.local_settings().await?;
     let (cluster, noun) = (&settings.cluster.name, task.noun());
     let timer = name_own_timer(task, cluster);
-    let files = UnitFiles::load(&timer, None)?;
+    let files = UnitFiles::load(task, &timer, None)?;
 
     let records = JobRecords::of_cluster(&settings.cluster)?;
     let own_jobs = [Some(timer.clone()), None].map(|timer| describe_own_job(task, timer, Span::default()));
@@ -113,6 +155,9 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     let mut after_removal = Vec::new();
     if files.has_timer() {
         before_removal.push(systemctl(&["disable", "--quiet", "--now", &timer.timer_unit()]));
+    }
+    if files.has_follower() {
+        before_removal.push(follower::build_stop_command(&timer));
     }
     if files.has_any() {
         after_removal.push(systemctl(&["daemon-reload"]));
@@ -137,6 +182,9 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     systemd::execute_all(&before_removal).await?;
     files.write()?;
     systemd::execute_all(&after_removal).await?;
+    if files.has_follower() {
+        follower::mark_ended(&settings.cluster)?;
+    }
     for job in &own_jobs {
         records
             .remove(job)
@@ -147,6 +195,43 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     if !files.has_any() {
         context.ui.info("If cron or a packaged timer still runs that job, disable it there.");
     }
+    Ok(Exit::Done)
+}
+
+/// Removes the service of the follower, and tells `health` to expect none. The backup timer and the changes stay.
+pub async fn remove_follower(context: &Context, options: &ActOptions) -> Result<Exit, Failure> {
+    let settings = context.local_settings().await?;
+    let cluster = &settings.cluster.name;
+    let task = Task::Backup;
+    let timer = name_own_timer(task, cluster);
+    let files = UnitFiles::load(task, &timer, None)?.keep_timer();
+    if !files.has_follower() && !follower::is_expected(&settings.cluster) {
+        context.ui.info(&format!("There is no follower of {cluster}."));
+        return Ok(Exit::Done);
+    }
+
+    let mut commands = Vec::new();
+    if files.has_follower() {
+        commands = vec![follower::build_stop_command(&timer), timer.build_argv("systemctl", &["daemon-reload"])];
+    }
+    show_plan(
+        context,
+        &TimerPlan { task, timer: &timer, files: &files, commands: commands.clone(), policy: &[] },
+        options,
+    )?;
+    if options.is_dry_run() {
+        return Ok(Exit::Done);
+    }
+    confirm_yes_no(context, format!("Stop following {cluster}?"), Vec::new(), options.yes, "nothing was changed")
+        .await?;
+
+    if let [stop, reload] = commands.as_slice() {
+        systemd::execute(stop).await?;
+        files.write()?;
+        systemd::execute(reload).await?;
+    }
+    follower::mark_ended(&settings.cluster)?;
+    context.ui.info(&format!("{cluster} is no longer followed. The stored changes are kept."));
     Ok(Exit::Done)
 }
 

@@ -8,7 +8,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::cluster::description::Preferences;
 use crate::cluster::host::{ClusterConfig, Credentials, Host};
-use crate::cluster::inventory::DEFAULT_KEEP_RUNS;
+use crate::cluster::inventory::{DEFAULT_KEEP_RUNS, Origin};
 use crate::connect::RealTransport;
 use crate::session::bastion::dirs;
 use crate::session::last_known::remembered::read_last_record;
@@ -107,6 +107,22 @@ impl Context {
         let credentials = self.load_credentials(settings).await?;
         self.ask_sudo_password(slice::from_ref(&settings.cluster.name)).await?;
         Ok(Secrets { credentials, logins: self.logins.clone() })
+    }
+
+    /// The settings of a command that connects again and again. A password is typed once, and then comes from the
+    /// `earlier` settings.
+    pub(crate) async fn settings_with_password(&self, earlier: Option<&Settings>) -> Result<Settings, Failure> {
+        let mut settings = self.settings().await?;
+        if settings.password != PasswordSource::Ask {
+            return Ok(settings);
+        }
+
+        if let Some(earlier) = earlier.filter(|earlier| earlier.cluster.auth.user == settings.cluster.auth.user) {
+            settings.password = earlier.password.clone();
+        } else if let Some(credentials) = self.load_credentials(&settings).await? {
+            settings.password = PasswordSource::Known(credentials.password, Origin::Default);
+        }
+        Ok(settings)
     }
 
     async fn load_credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {

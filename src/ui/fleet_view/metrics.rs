@@ -114,6 +114,11 @@ fn collect_metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         by_cluster("etcdops_backup_newest_timestamp_seconds", "When the newest verified backup was taken.", |health| {
             usize::try_from(health.newest_backup?.as_second()).ok()
         }),
+        by_cluster(
+            "etcdops_backup_restorable_timestamp_seconds",
+            "Up to when the follower has stored all writes.",
+            |health| usize::try_from(health.restore_point?.time.as_second()).ok(),
+        ),
         by_job("etcdops_job_interval_seconds", "How often the scheduled job is due.", |record| {
             Some(record.job.interval.0.as_secs())
         }),

@@ -80,6 +80,7 @@ pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, h
         "ignored": health.ignored_problems(),
         "differences": changes::build_documents(&health.differences),
         "newest_backup": health.newest_backup,
+        "restorable_until": health.restore_point,
         "rehearsed": health.rehearsed,
         "jobs": health.jobs.iter().map(build_job_document).collect::<Vec<_>>(),
         "tolerance_verified": is_tolerance_verified(health, observed),

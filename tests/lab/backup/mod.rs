@@ -1,6 +1,7 @@
 //! Live and offline backups, and their timers.
 
 mod broken_member;
+mod follow;
 mod live;
 mod offline;
 mod timer_trials;

@@ -7,7 +7,7 @@ use crate::support::lab::Lab;
 use crate::support::wait_until;
 
 /// The program, its inventory and what that names, on a host. The inventory's folder.
-fn installed_on(lab: &Lab, host: &str) -> String {
+pub(super) fn installed_on(lab: &Lab, host: &str) -> String {
     let dir = lab.dir().display().to_string();
     lab.put(crate::support::cli::binary_path(), host, "/usr/local/bin/etcdops", "755");
     for name in ["etcdops.yaml", "pki/ca.crt", "pki/client.crt", "pki/client.key", "password"] {

@@ -125,7 +125,7 @@ impl<'a> Builder<'a> {
             among: &among,
             dead: self.request.dead,
             // An unreadable backup store must not prevent a start.
-            history: history(&self.context(None, ""), &known, self.backups.ok()),
+            history: history(&self.context(None, ""), &known, self.backups.ok(), self.observed.is_serving()),
         };
         self.observations.try_evaluate(|observations| request.assess(self.observed, observations))
     }

@@ -167,7 +167,8 @@ impl BackupTake {
     }
 
     fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
-        let mut found = if self.uses_survivor(observed) { rank_survivors(observed) } else { candidates(observed) };
+        let mut found =
+            if self.uses_survivor(observed) { rank_survivors(observed) } else { rank_healthy_voters(observed) };
         if let Some(word) = &self.member {
             let named = observation::find_member(observed, word).ok().flatten();
             found.retain(|state| Some(*state) == named);
@@ -303,7 +304,7 @@ fn call_store(context: &StepContext<'_>, take: TakeSnapshot) -> Call {
 
 /// The members that respond without a leader, from the highest revision down. Empty if any voter is healthy.
 pub fn rank_survivors(observed: &Observed) -> Vec<&MemberState> {
-    if observed.quorum_verified || !candidates(observed).is_empty() {
+    if observed.quorum_verified || !rank_healthy_voters(observed).is_empty() {
         return Vec::new();
     }
 
@@ -316,7 +317,7 @@ pub fn rank_survivors(observed: &Observed) -> Vec<&MemberState> {
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.
-fn candidates(observed: &Observed) -> Vec<&MemberState> {
+pub fn rank_healthy_voters(observed: &Observed) -> Vec<&MemberState> {
     let healthy = observed.members.iter().filter(|state| state.member.is_some() && is_healthy_voter(state));
     let mut found: Vec<&MemberState> = healthy.collect();
     found.stable_sort_by_key(|state| (state.role == Some(Role::Leader), &state.endpoint));

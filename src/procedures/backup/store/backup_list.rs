@@ -6,8 +6,10 @@ use std::path::Path;
 use jiff::Timestamp;
 use rustix::fs::OFlags;
 
-use super::describe_store;
 use super::sharing::HOW_TO_SHARE;
+use super::{describe_store, read_follower_record};
+use crate::backup_list::chain::ChangeFiles;
+use crate::backup_list::follower::FollowerRecord;
 use crate::backup_list::off_site::sort_newest_first;
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::directory::{Directory, Entry};
@@ -57,13 +59,14 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
     };
     let names = store.names().map_err(|error| failed(&error))?;
 
+    let follower = read_follower_record(dir);
     let mut backup_list = BackupList::default();
     for name in names {
         let name = name.to_string_lossy();
         if !is_dir(&name) {
             continue;
         }
-        match read_entry(&store.entry(&*name), &name) {
+        match read_entry(&store.entry(&*name), &name, follower.as_ref()) {
             Ok(Some(kept)) => backup_list.backups.push(kept),
             Ok(None) => {}
             Err(reason) => backup_list.broken.push((name.into_owned(), reason)),
@@ -166,15 +169,20 @@ fn read_manifest_text(directory: &Directory) -> io::Result<Vec<u8>> {
 
 fn read(dir: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
     let Some(entry) = locate(dir, name)? else { return Ok(None) };
-    read_entry(&entry, name)
+    read_entry(&entry, name, read_follower_record(dir).as_ref())
 }
 
-fn read_entry(entry: &Entry, name: &str) -> Result<Option<StoredBackup>, String> {
+/// The follower writes its record after the files. Read before them, the record shows whether the last ones are lost.
+fn read_entry(entry: &Entry, name: &str, follower: Option<&FollowerRecord>) -> Result<Option<StoredBackup>, String> {
     let Some(OpenBackup { directory, mut manifest }) = open_backup(entry, name)? else { return Ok(None) };
     let file = directory.entry(&manifest.file);
     let size = manifest.stored_size();
     manifest.damage = manifest.damage.or_else(|| incomplete(&file, size));
-    Ok(Some(StoredBackup::new(manifest, file.path().to_string_lossy().into_owned())))
+    let backup = StoredBackup::new(manifest, file.path().to_string_lossy().into_owned());
+
+    let names = directory.names().map_err(|error| format!("{}: {error}", entry.path().display()))?;
+    let changes = ChangeFiles::from_names(names.iter().filter_map(|name| name.to_str()));
+    Ok(Some(backup.with_chain(&changes, follower.map_or(0, |record| record.known_end_of(name)))))
 }
 
 /// The manifest in the directory `name`, here or elsewhere. `place`: its path, for errors.

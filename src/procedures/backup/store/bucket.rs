@@ -4,6 +4,7 @@
 //! interrupted upload.
 
 mod cache;
+mod changes;
 mod client;
 mod clusters;
 mod directory;

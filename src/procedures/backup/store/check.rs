@@ -8,6 +8,7 @@ use super::intact_attachments::IntactAttachments;
 use super::take::{digest, read, to_json};
 use super::{BackupStore, Plain, backup_list, file_error, in_use, is_path, refused};
 use crate::backup_list::StoredBackup;
+use crate::backup_list::chain::Chain;
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -69,7 +70,8 @@ impl BackupStore {
             let source = stored.source.clone();
             let restored_as = stored.restored_as.clone();
             let attachments = stored.attachments.clone();
-            *stored = Manifest { source, restored_as, attachments, ..manifest };
+            let chain_mismatch = stored.chain_mismatch.clone();
+            *stored = Manifest { source, restored_as, attachments, chain_mismatch, ..manifest };
         });
 
         match (damage, recorded.map(drop)) {
@@ -93,7 +95,7 @@ impl BackupStore {
             let ended = self.verify_data(name, boot, None, &NoProgress).await;
             let ended = ended.and_then(|()| self.verify_attachments(name));
             self.share_own_entries();
-            return ended.and_then(|()| self.kept(name, &what));
+            return ended.and_then(|()| require_whole_chain(self.verify_chain(name)?, &what));
         }
         let kept = tokio::task::block_in_place(|| self.open_file(name))?;
         let manifest = self.examine(&kept, boot, None, &NoProgress).await?;
@@ -221,6 +223,12 @@ impl BackupStore {
         let found = backup_list::find(&self.dir, name)?;
         found.ok_or_else(|| CallError::new(Fault::Missing, what, self.label(), "there is no such backup"))
     }
+}
+
+fn require_whole_chain(backup: StoredBackup, what: &str) -> Result<StoredBackup, CallError> {
+    let Some(Chain { revision, ends_early: Some(reason), .. }) = &backup.chain else { return Ok(backup) };
+    let reason = format!("its data is intact, but its changes end at revision {revision}, because {reason}");
+    Err(damaged_error(what.to_owned(), backup.path, reason))
 }
 
 fn describe_damaged_attachments(intact: &IntactAttachments) -> Option<String> {

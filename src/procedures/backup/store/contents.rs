@@ -7,7 +7,7 @@ use crate::backup_list::StoredBackup;
 use crate::base::clock;
 use crate::base::sort::StableSort;
 use crate::etcd_files::key_sample::KeySample;
-use crate::etcd_files::keys::DatabasePart;
+use crate::etcd_files::keys::{DatabasePart, KeptHistory};
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::summary::read_samples;
 use crate::etcd_files::{Damage, Manifest};
@@ -61,7 +61,8 @@ impl BackupStore {
         let backup_store = self.clone();
         let backup = kept.clone();
         let read = move || {
-            let plain = backup_store.plain(&backup)?;
+            // The preview of a chain's end must show the same as the backup that a restore makes of it.
+            let plain = backup_store.plain_with(&backup, KeptHistory::Recent)?;
             DatabasePart::open(plain.path())
                 .and_then(|source| parse(&source))
                 .map_err(|damage| unreadable(Path::new(&backup.path), damage))

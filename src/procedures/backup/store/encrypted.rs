@@ -14,6 +14,7 @@ use crate::base::directory;
 use crate::base::encryption::{DecryptionError, PrivateKeys, Recipients, decrypt, encrypt, key_override};
 use crate::base::files::nearest_existing_dir;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
+use crate::etcd_files::keys::KeptHistory;
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
 use crate::etcd_files::{Manifest, compute_blake3};
@@ -28,7 +29,7 @@ const ENDING: &str = ".zst.age";
 /// The level of zstd: a database of Kubernetes becomes as small as on higher levels, in half the time.
 const LEVEL: i32 = 1;
 
-/// Decrypted files in use, by the path of the encrypted file.
+/// The decrypted and the replayed files in use, by their source.
 pub(super) type Decrypted = Arc<Mutex<HashMap<String, Weak<File>>>>;
 
 /// The content of a backup, decrypted if necessary. Its path can be opened as long as this value exists.
@@ -105,8 +106,31 @@ impl BackupStore {
         Ok(())
     }
 
-    /// The content of a backup. Parallel callers share one decrypted file.
+    /// The content of a backup. For a result of `replayed_to`, that includes the changes, with their whole history.
     pub(crate) fn plain(&self, backup: &StoredBackup) -> Result<Plain, CallError> {
+        self.plain_with(backup, KeptHistory::All)
+    }
+
+    pub(super) fn plain_with(&self, backup: &StoredBackup, kept: KeptHistory) -> Result<Plain, CallError> {
+        let revision = backup.manifest.content.revision;
+        if !backup.needs_chain_for(revision) {
+            return self.plain_file(backup);
+        }
+
+        let key = format!("{}@{revision}/{kept:?}", backup.path);
+        let known = lock(&self.decrypted).get(&key).and_then(Weak::upgrade);
+        if let Some(file) = known {
+            return Plain::of_unnamed(file);
+        }
+
+        let what = format!("read the changes up to revision {revision}");
+        let file = Arc::new(self.write_as_of(backup, revision, kept, &what)?.file);
+        lock(&self.decrypted).insert(key, Arc::downgrade(&file));
+        Plain::of_unnamed(file)
+    }
+
+    /// The content of the backup's own file. Parallel callers share one decrypted file.
+    pub(super) fn plain_file(&self, backup: &StoredBackup) -> Result<Plain, CallError> {
         if let Some(file) = self.unpacked(backup) {
             return Plain::of_unnamed(file);
         }

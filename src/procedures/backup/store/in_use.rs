@@ -44,9 +44,19 @@ fn try_lock(
     Err(InUse)
 }
 
+/// Marks a backup as used for as long as the result exists. It then counts as used by others in this process too.
+pub(super) fn share(directory: &Path) -> Option<File> {
+    try_lock(directory, File::try_lock_shared, TRIES).ok()?
+}
+
+/// For a process that goes on after its run.
+pub fn release_used_backups() {
+    lock(&USED).clear();
+}
+
 /// Marks a backup as used by this process.
 pub(super) fn hold(directory: &Path) {
-    if let Ok(Some(file)) = try_lock(directory, File::try_lock_shared, TRIES) {
+    if let Some(file) = share(directory) {
         let mut used = lock(&USED);
         used.retain(|(known, _)| known != directory);
         if used.len() == MAX_USED {

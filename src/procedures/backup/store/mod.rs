@@ -1,5 +1,5 @@
 //! The local backup store. Each `STORE/CLUSTER/BACKUP/` directory contains a backup file, its `manifest.json`,
-//! and the attachments that the manifest lists.
+//! the attachments that the manifest lists, and the change files of a follower.
 //!
 //! A backup is written to a hidden directory and renamed once it is on disk, so every visible backup is complete.
 //! Directories have mode 0700 and files 0600, unless a group shares the store.
@@ -10,6 +10,8 @@ mod aws;
 mod backup_list;
 mod boot;
 mod bucket;
+mod chain;
+mod chain_copies;
 mod check;
 mod container;
 mod contents;
@@ -21,6 +23,7 @@ mod disable_auth;
 mod encrypted;
 mod extract;
 mod fetch;
+mod follow;
 mod hung;
 mod in_use;
 mod intact_attachments;
@@ -55,7 +58,9 @@ pub use check::note_restore;
 pub use data_dir::with_archive;
 pub(crate) use describe::{Bastion, Survey};
 pub(crate) use encrypted::Plain;
+pub use follow::{Follower, FollowerEvent, FollowerLock, read_follower_record};
 pub use hung::{CHECK_FILE_SERVER, STORE_TIMEOUT};
+pub use in_use::release_used_backups;
 pub use jobs::list_jobs;
 pub use local_etcd::check_executable;
 pub use off_site::sent;
@@ -281,6 +286,7 @@ impl BackupStore {
             salvaged: None,
             moved_from: None,
             restored_as: Vec::new(),
+            chain_mismatch: None,
             attachments: Attachments::default(),
             taken_after: Vec::new(),
             verified: Some(Verified { at: now, run: run.cloned(), digest: Some(compared), boot: None }),

@@ -22,7 +22,7 @@ use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
 use crate::base::join::join_all;
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
-use crate::etcd_files::Manifest;
+use crate::etcd_files::{BackupMethod, Manifest};
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 use crate::procedures::backup::off_site_retention::due;
 
@@ -147,6 +147,9 @@ impl BackupStore {
         let missing: BTreeSet<&String> = due.send.iter().collect();
         let send = local.iter().filter(|backup| missing.contains(&backup.manifest.name));
         let mut result = Box::pin(self.upload_all(&bucket, send.collect(), &mut listing, watch)).await;
+        if result.is_ok() {
+            result = Box::pin(self.send_chains(&bucket, &local, &listing.backup_list.backups, watch)).await;
+        }
         if result.is_ok() && !missing.is_empty() && !expired.is_empty() {
             // A run may have begun during the uploads.
             let current = self.list_bucket(&bucket, IDLE_TIMEOUT).await?.backup_list.backups;
@@ -251,8 +254,22 @@ impl BackupStore {
         Ok(manifest)
     }
 
-    /// Downloads a backup from the first location with an intact copy, unless the local backup is intact.
+    /// Downloads a backup and its chain, as far as they are missing or corrupt here.
     pub(super) async fn bring(&self, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
+        let backup = Box::pin(self.bring_file(name, watch)).await?;
+        if backup.manifest.how != BackupMethod::Live || backup.manifest.extracted.is_some() {
+            return Ok(backup);
+        }
+
+        // The backup is of use without its chain. A restore that needs the changes refuses if they are missing.
+        if let Err(error) = Box::pin(self.bring_chain(name, watch)).await {
+            watch.line(&error.to_string());
+        }
+        self.kept(name, &format!("fetch backup {name}"))
+    }
+
+    /// Downloads a backup from the first location with an intact copy, unless the local backup is intact.
+    async fn bring_file(&self, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("fetch backup {name}");
         if let Some(backup) = self.find_checked(name).await?
             && backup.manifest.damage.is_none()

@@ -6,7 +6,7 @@ use rustix::fs::Access;
 
 use super::backup_list;
 use super::intact_attachments::IntactAttachments;
-use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, file_error, off_site, refused, undo_records};
+use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, file_error, follow, off_site, refused, undo_records};
 use crate::backup_list::StoredBackup;
 use crate::base::directory::{self, Directory};
 use crate::base::files::{create_private_dir, nearest_existing_dir, read_limited, scratch_dir, write_private};
@@ -120,7 +120,7 @@ impl BackupStore {
         for name in names.iter().filter_map(|name| name.to_str()) {
             let entry = directory.entry(name);
             let manifest = || backup_list::stored_manifest(entry.path().parent()?, name).ok()?;
-            if [off_site::RECORD, off_site::LOCK].contains(&name)
+            if [off_site::RECORD, off_site::LOCK, follow::RECORD, follow::LOCK].contains(&name)
                 || name.starts_with(undo_records::KEY_LIST_PREFIX)
                 || manifest().is_some_and(|manifest| manifest.cluster == self.cluster)
             {

@@ -65,6 +65,18 @@ pub fn search(
     Ok(history)
 }
 
+impl History {
+    /// Replaces the estimates for the rows that begin at one of these revisions.
+    pub fn set_exact_times(&mut self, times: &[(u64, Timestamp)]) {
+        for row in &mut self.rows {
+            if let Some((_, time)) = times.iter().find(|(revision, _)| *revision == row.first) {
+                row.time = Some(*time);
+                row.has_exact_time = true;
+            }
+        }
+    }
+}
+
 /// Finds the row that contains `revision`, and returns its first revision and its selected changes.
 pub fn find_row(
     source: &DatabasePart,

@@ -58,6 +58,8 @@ pub struct Row {
     pub partial: bool,
     /// Approximate, and from the clocks of clients.
     pub time: Option<Timestamp>,
+    /// `time` is from a chain, and not an estimate.
+    pub has_exact_time: bool,
 }
 
 /// The Kubernetes objects of a row.
@@ -210,6 +212,7 @@ impl Draft {
             leased: self.leased,
             partial: self.revisions.0 <= oldest,
             time: None,
+            has_exact_time: false,
         };
         Some((row, self.lead))
     }

@@ -37,6 +37,11 @@ impl KeyRestorer<'_> {
         self.delete_expired_lists();
         member.watch.line("reads the backup");
         let kept = block_in_place(|| self.find_source(&compare.backup, compare.undo, WHAT))?;
+        // `history` lists the changes of the chain too.
+        let kept = match compare.change {
+            Some(_) if kept.needs_chain_for(kept.last_revision()) => kept.replayed_to(kept.last_revision()),
+            _ => kept,
+        };
         let (stored, _plain) = block_in_place(|| self.0.database(&kept, compare.revision))?;
 
         let among = if compare.change.is_some() { Among::History } else { Among::Present };

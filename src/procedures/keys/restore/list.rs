@@ -219,6 +219,15 @@ impl KeyChangeList {
         Ok(())
     }
 
+    /// The highest revision that one of the remaining values has in the backup.
+    pub(super) fn find_last_revision(mut self) -> Result<u64, CallError> {
+        let mut last = 0;
+        while let Some(difference) = self.next_difference()? {
+            last = last.max(difference.revision().unwrap_or_default().main);
+        }
+        Ok(last)
+    }
+
     /// The next difference, in the order of the writes.
     pub fn next_difference(&mut self) -> Result<Option<Difference>, CallError> {
         self.next_line()?;

@@ -38,8 +38,12 @@ impl KeyRestorer<'_> {
         }
 
         // The list has the revision of each value.
-        let (stored, _plain) =
-            block_in_place(|| self.0.database(&self.find_source(&restore.backup, restore.undo, WHAT)?, None))?;
+        let source = block_in_place(|| self.find_source(&restore.backup, restore.undo, WHAT))?;
+        let in_chain = match source.chain {
+            Some(_) => Some(self.list_of(restore)?.find_last_revision()?).filter(|last| source.needs_chain_for(*last)),
+            None => None,
+        };
+        let (stored, _plain) = block_in_place(|| self.0.database(&source, in_chain))?;
         let values = KeyValues::open(&stored).map_err(|damage| refused(WHAT, damage))?;
         if progress.place > 0 {
             list.go_to(progress.place)?;

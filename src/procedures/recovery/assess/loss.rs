@@ -1,6 +1,9 @@
 //! What a recovery loses.
 
+use jiff::Timestamp;
+
 use crate::cluster::member::Id;
+use crate::etcd_files::Replayed;
 
 /// Everything that a recovery loses or may lose. The default is no loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,12 +67,14 @@ pub enum OtherLoss {
     NotLastCluster { found: Id, last: Id },
     /// Writes since a backup, which are not recorded anywhere.
     SinceBackup { age: String, gap: BackupGap },
+    /// Writes after the last one that the follower has stored.
+    SinceStoredWrite(Replayed),
     /// Revisions of a backup that is not used for this reason, beyond those that any other source shows.
     OnlyInBackup { name: String, revisions: u64, reason: &'static str },
     /// The writes of this later backup, which has another history.
     HistoryInBackup(String),
-    /// Writes after the revision to which the operator goes back.
-    AfterRevision(u64),
+    /// Writes after the revision to which the operator goes back. A chain knows when it was written.
+    AfterRevision { revision: u64, written: Option<Timestamp> },
     /// Data of the v2 API that the backup lacks, or that the restored members would not serve.
     V2Data,
     /// The backup itself is incomplete, as its manifest describes.

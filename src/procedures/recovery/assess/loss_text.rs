@@ -4,8 +4,10 @@ use std::fmt;
 
 use super::loss::{BackupGap, Loss, OtherLoss, ScratchShortage};
 use super::text::list;
+use crate::base::clock::format_utc;
 use crate::base::humanize::format_count;
 use crate::base::size::format_bytes;
+use crate::etcd_files::Replayed;
 use crate::op::data_dir::MIN_BUMP;
 
 impl Loss {
@@ -42,7 +44,7 @@ impl Loss {
             _ if self.needs_choice() => "ends another history",
             None if self.entries == 0 => "loses nothing",
             _ if self.is_nothing_or_saved() => "saves unverified data first",
-            Some(OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)) => "loses any later writes",
+            Some(other) if other.is_of_backup() => "loses any later writes",
             Some(OtherLoss::SinceBootstrap { .. } | OtherLoss::SinceRollback(_)) => "loses the current data",
             Some(OtherLoss::UnreadablePages) => "loses unreadable keys",
             _ => "may lose recent writes",
@@ -63,7 +65,7 @@ impl Loss {
     }
 
     fn is_of_backup(&self) -> bool {
-        self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)))
+        self.other.iter().any(OtherLoss::is_of_backup)
     }
 
     fn describe(&self, other: &OtherLoss) -> Option<String> {
@@ -132,16 +134,32 @@ impl Loss {
                 format!("{} that only backup {name} has ({reason})", format_count(*revisions, "revision", "revisions"))
             }
             OtherLoss::HistoryInBackup(name) => format!("the writes of another history in backup {name}"),
-            OtherLoss::AfterRevision(revision) if (1..MIN_BUMP).contains(&self.revisions) => {
-                format!("all writes after revision {revision} ({})", self.lost_revisions())
+            OtherLoss::SinceStoredWrite(Replayed { last_write, ends_early }) => {
+                let lost = if (1..MIN_BUMP).contains(&self.revisions) {
+                    self.lost_revisions()
+                } else {
+                    "any writes".to_owned()
+                };
+                let time = last_write.map_or_default(|time| format!(" at {}", format_utc(time)));
+                let reason = ends_early.as_ref().map_or_default(|reason| format!(", because {reason}"));
+                format!("{lost} after the last stored write{time}{reason}")
             }
-            OtherLoss::AfterRevision(revision) => format!("all writes after revision {revision}"),
+            OtherLoss::AfterRevision { revision, written } => {
+                let time = written.map_or_default(|time| format!(" of {}", format_utc(time)));
+                let is_counted = (1..MIN_BUMP).contains(&self.revisions);
+                let count = if is_counted { format!(" ({})", self.lost_revisions()) } else { String::new() };
+                format!("all writes after revision {revision}{time}{count}")
+            }
             OtherLoss::V2Data => "all data of the v2 API".to_owned(),
         })
     }
 }
 
 impl OtherLoss {
+    fn is_of_backup(&self) -> bool {
+        matches!(self, Self::SinceBackup { .. } | Self::SinceStoredWrite(_) | Self::AfterRevision { .. })
+    }
+
     fn warning(&self) -> Option<String> {
         match self {
             // A disk that is mounted later would hide the recovered data.

@@ -3,7 +3,7 @@
 use super::backups::{BackupRevision, BackupStanding, LaterWrites};
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::{Assessment, Restorable, to_strings};
-use crate::etcd_files::manifest::Rewound;
+use crate::etcd_files::{Replayed, Rewound};
 use crate::op::data_dir::DataDirState;
 
 /// Why restoring all members from a data directory is better than starting etcd on it.
@@ -35,6 +35,8 @@ pub struct RestoredBackup {
     pub age: String,
     /// Set if the backup was rewound to an earlier revision, whose age is unknown.
     pub rewound: Option<Rewound>,
+    /// Set if the backup ends with a write that the follower has stored.
+    pub replayed: Option<Replayed>,
     /// The hosts of voters on which no data was found.
     pub empty_hosts: Vec<String>,
     /// The cluster has data of the v2 API, and the backup does not.
@@ -54,11 +56,18 @@ impl Assessment<'_> {
             lost = RevisionsLost { count: highest - own_revision, highest, gap: BackupGap::Counted };
         }
 
-        let (revisions, writes) = match backup.rewound {
-            Some(Rewound { revision, source_revision }) => {
-                (lost.count.max(source_revision.saturating_sub(revision)), OtherLoss::AfterRevision(revision))
+        let (revisions, writes) = match (backup.rewound, backup.replayed) {
+            (Some(Rewound { revision, source_revision }), replayed) => {
+                let written = replayed.and_then(|replayed| replayed.last_write);
+                (
+                    lost.count.max(source_revision.saturating_sub(revision)),
+                    OtherLoss::AfterRevision { revision, written },
+                )
             }
-            None => (lost.count, OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }),
+            (None, Some(replayed)) if lost.gap != BackupGap::AllData => {
+                (lost.count, OtherLoss::SinceStoredWrite(replayed))
+            }
+            (None, _) => (lost.count, OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }),
         };
 
         let mut other = vec![writes];

@@ -10,6 +10,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::list_hosts_to_restore;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::Replayed;
 use crate::etcd_files::v2_export::V2Summary;
 use crate::observe::lookups::sample_backup;
 use crate::op::{DataDirState, Fault};
@@ -30,6 +31,8 @@ pub struct BackupFound {
     /// The formatted age of the backup.
     pub age: String,
     pub revision: BackupRevision,
+    /// Set if it ends with a write that the follower has stored.
+    pub replayed: Option<Replayed>,
     /// It restores data of the v2 API from a data directory.
     pub v2: bool,
     /// The v2 keys of a snapshot.
@@ -65,6 +68,7 @@ impl BackupFound {
                 taken: backup.manifest.taken,
                 age: backup.manifest.format_age(now),
                 revision,
+                replayed: backup.last_stored_write(),
                 v2: backup.manifest.is_v2_backup(),
                 v2_keys: backup.manifest.content.v2_keys,
                 misses_v2_keys: backup.manifest.source.v2_error.is_some(),
@@ -98,7 +102,10 @@ impl BackupFound {
     fn choice(&self, dead: &[String]) -> Choice {
         let kind = if self.v2 { "v2 backup" } else { "backup" };
         let skipped = if self.passed_over.is_some() { "skipped " } else { "" };
-        let label = format!("Restore the {skipped}{kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
+        let label = match self.replayed {
+            Some(_) => format!("Restore the {skipped}{kind} up to {}", self.taken.strftime("%b %d %H:%M:%S UTC")),
+            None => format!("Restore the {skipped}{kind} from {}", self.taken.strftime("%b %d %H:%M UTC")),
+        };
 
         let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
         if self.v2 || self.v2_keys.is_some() {
@@ -192,6 +199,7 @@ impl Findings {
             let mut choice = backup.choice(&dead);
             choice.loss = assessment.backup_loss(RestoredBackup {
                 rewound: None,
+                replayed: backup.replayed.clone(),
                 data: Some(backup.data.clone()),
                 revision: backup.revision,
                 age: backup.age.clone(),

@@ -95,6 +95,7 @@ fn found(data_dirs: &[Option<DataDirState>]) -> Findings {
 
 fn backup(revision: u64) -> BackupFound {
     BackupFound {
+        replayed: None,
         data: DataDirState::from_database(None, revision, Vec::new()),
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),

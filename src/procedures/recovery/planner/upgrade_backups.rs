@@ -34,6 +34,7 @@ impl HostUpgradeBackup {
             foreign_id.map(|id| format!("{} belongs to cluster {id}, which is not a known predecessor", backup.path));
 
         BackupFound {
+            replayed: None,
             name: format!("{host}:{}", backup.path),
             taken: backup.taken,
             age: format_seconds(now.duration_since(backup.taken).as_secs().max(0)),

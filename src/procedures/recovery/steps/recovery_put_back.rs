@@ -14,7 +14,7 @@ use super::revisions;
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::quorum_size;
-use crate::cluster::observed::LastKnownState;
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::data_dir::{DataDirState, SetAsideData};
@@ -130,8 +130,9 @@ impl RecoveryPutBack {
     /// Fills in the outputs about the loss, the leases and a raised revision. The hosts that are stopped, swapped and
     /// started follow from those.
     fn assess_old_data(&self, context: &StepContext<'_>, observations: &Observations) -> Result<PutBackRoles, NotDone> {
+        let is_serving = observations.cluster().is_ok_and(Observed::is_serving);
         // The old data is on the hosts, so an unreadable backup store must not prevent this recovery.
-        let history = history(context, &self.known, observations.backup_list().ok()).for_put_back();
+        let history = history(context, &self.known, observations.backup_list().ok(), is_serving).for_put_back();
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::remains::history;
-use crate::cluster::observed::LastKnownState;
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
 use crate::step::explain::is_hung;
@@ -55,8 +55,9 @@ impl Fact for RecoveryStart {
     }
 
     fn evaluate(&self, context: &StepContext<'_>, observations: &Observations) -> Result<StartRoles, NotDone> {
+        let is_serving = observations.cluster().is_ok_and(Observed::is_serving);
         // A start needs no backup, so an unreadable backup store must not prevent it.
-        let history = history(context, &self.known, observations.backup_list().ok());
+        let history = history(context, &self.known, observations.backup_list().ok(), is_serving);
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let start = assessment.start();
         let observed = observations.cluster()?;

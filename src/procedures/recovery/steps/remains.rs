@@ -17,11 +17,19 @@ use crate::step::api_server::ApiServer;
 use crate::step::{NotDone, StepContext};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
-pub fn history(context: &StepContext<'_>, known: &LastKnownState, backup_store: Option<&BackupList>) -> History {
-    match backup_store {
-        Some(backup_store) => History::with_store(context.cluster, known, backup_store, context.run.reference_time()),
-        None => History::of(known),
-    }
+pub fn history(
+    context: &StepContext<'_>,
+    known: &LastKnownState,
+    backup_store: Option<&BackupList>,
+    is_serving: bool,
+) -> History {
+    let Some(backup_store) = backup_store else { return History::of(known) };
+    History::with_store(
+        context.cluster,
+        known,
+        &backup_store.with_chain_ends_unless(is_serving),
+        context.run.reference_time(),
+    )
 }
 
 /// A host that is not declared dead.
@@ -98,8 +106,8 @@ impl<'a> Remains<'a> {
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &LastKnownState) -> Assessment<'a> {
         let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
-        let assessment = Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
-            .with_lookups(self.observations);
+        let history = history(context, known, self.backup_store, self.is_serving);
+        let assessment = Assessment::new(context.cluster, data_dirs, history).with_lookups(self.observations);
         if !assessment.may_need_local_etcd() {
             return assessment;
         }
@@ -164,6 +172,7 @@ impl<'a> Remains<'a> {
             revision: self.revision_of(context, known, backup),
             age: manifest.format_age(context.run.reference_time()),
             rewound: manifest.rewound(),
+            replayed: backup.last_stored_write(),
             empty_hosts: voters.empty_hosts,
             drops_v2_data: has_v2_data && !manifest.restores_v2_data(),
             gaps: fewer_keys.into_iter().chain(manifest.describe_shortcomings()).collect(),

@@ -10,6 +10,7 @@ use crate::base::files::{self, FileError};
 use crate::base::hint::{Hint, same_command};
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
+use crate::procedures::jobs::Task;
 use crate::procedures::jobs::record::Timer;
 use crate::session::{Exit, Failure};
 
@@ -19,6 +20,8 @@ const SYSTEM_UNIT_DIR: &str = "/etc/systemd/system";
 pub(super) struct UnitFiles {
     service: UnitFile,
     timer: UnitFile,
+    /// Only a backup timer can have one.
+    follower: Option<UnitFile>,
 }
 
 struct UnitFile {
@@ -80,7 +83,7 @@ impl UnitFile {
 
 impl UnitFiles {
     /// Without `wanted`, the files are to be removed.
-    pub(super) fn load(timer: &Timer, wanted: Option<UnitTexts>) -> Result<Self, Failure> {
+    pub(super) fn load(task: Task, timer: &Timer, wanted: Option<UnitTexts>) -> Result<Self, Failure> {
         let dir = if timer.is_user_unit {
             etcetera::choose_base_strategy()
                 .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
@@ -90,15 +93,35 @@ impl UnitFiles {
             PathBuf::from(SYSTEM_UNIT_DIR)
         };
 
+        let mut follower = None;
+        if task == Task::Backup {
+            let text = wanted.as_ref().and_then(|texts| texts.follower.clone());
+            let file = UnitFile::load(dir.join(timer.follower_unit()), text)?;
+            follower = (file.action() != FileAction::Nothing).then_some(file);
+        }
+
         let (service_text, timer_text) = wanted.map(|texts| (texts.service, texts.timer)).unzip();
         Ok(Self {
             service: UnitFile::load(dir.join(timer.service_unit()), service_text)?,
             timer: UnitFile::load(dir.join(timer.timer_unit()), timer_text)?,
+            follower,
         })
     }
 
-    fn all(&self) -> [&UnitFile; 2] {
-        [&self.service, &self.timer]
+    /// Leaves the timer and its service as they are.
+    pub(super) fn keep_timer(mut self) -> Self {
+        for file in [&mut self.service, &mut self.timer] {
+            file.wanted.clone_from(&file.current);
+        }
+        self
+    }
+
+    fn all(&self) -> Vec<&UnitFile> {
+        [&self.service, &self.timer].into_iter().chain(&self.follower).collect()
+    }
+
+    pub(super) fn has_follower(&self) -> bool {
+        self.follower.as_ref().is_some_and(|file| file.current.is_some())
     }
 
     pub(super) fn has_timer(&self) -> bool {
@@ -128,9 +151,8 @@ impl UnitFiles {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        json!(self.all().map(|file| {
-            json!({ "path": file.path.display().to_string(), "do": file.action().name(), "content": file.wanted })
-        }))
+        let describe = |file: &UnitFile| json!({ "path": file.path.display().to_string(), "do": file.action().name(), "content": file.wanted });
+        self.all().into_iter().map(describe).collect()
     }
 
     /// Gives the files their wanted content, or removes them.
@@ -185,7 +207,8 @@ mod tests {
             current: current.map(str::to_owned),
             wanted: None,
         };
-        let files = UnitFiles { service: file("a.service", Some("[Service]")), timer: file("a.timer", None) };
+        let files =
+            UnitFiles { service: file("a.service", Some("[Service]")), timer: file("a.timer", None), follower: None };
         assert_eq!(files.render_text(), "remove a.service\n");
     }
 }

@@ -36,11 +36,16 @@ fn parse_interval(text: &str) -> Result<Span, String> {
 }
 
 impl JobArgs {
+    /// The timer whose installation has written this command line.
+    pub fn own_timer(&self) -> Option<Timer> {
+        let system = self.timer.clone().map(|name| Timer { name, is_user_unit: false });
+        system.or_else(|| self.user_timer.clone().map(|name| Timer { name, is_user_unit: true }))
+    }
+
     /// `None` if the command does not run as a job.
     pub async fn identify(&self, task: Task) -> Option<Job> {
         let declared = self.scheduled?;
-        let system = self.timer.clone().map(|name| Timer { name, is_user_unit: false });
-        let timer = system.or_else(|| self.user_timer.clone().map(|name| Timer { name, is_user_unit: true }));
+        let timer = self.own_timer();
 
         // `systemctl edit` can change the times of a timer without its command line.
         let actual = match &timer {

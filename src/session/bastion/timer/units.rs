@@ -24,12 +24,15 @@ pub(super) struct Units {
     pub(super) environment: Vec<(String, String)>,
     /// Whether the units are for `systemd --user`.
     pub(super) is_user_unit: bool,
+    /// Whether a service runs the same command with `--follow`.
+    pub(super) has_follower: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct UnitTexts {
     pub(super) service: String,
     pub(super) timer: String,
+    pub(super) follower: Option<String>,
 }
 
 /// The unit name without `.service` or `.timer`.
@@ -50,7 +53,7 @@ impl Units {
             Task::Defrag => format!("Defragmentation of the etcd cluster {}", escape_description(&self.cluster)),
         };
 
-        let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
+        let network = self.render_network();
         let mut service = format!(
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={description}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
@@ -58,12 +61,7 @@ impl Units {
         if self.task == Task::Repair {
             service.push_str(&format!("SuccessExitStatus={}\n", Exit::Degraded.code()));
         }
-        for (name, value) in &self.environment {
-            let escaped = quote_environment_word(&format!("{name}={value}"));
-            let escaped =
-                escaped.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
-            service.push_str(&format!("Environment={escaped}\n"));
-        }
+        service.push_str(&self.render_environment()?);
         service.push_str(&format!("ExecStart={}\n", self.render_command_line()?));
 
         let timer = format!(
@@ -72,7 +70,37 @@ impl Units {
             self.render_schedule()?,
             (self.interval.0.as_secs() / 12).min(MAX_DELAY_SECONDS)
         );
-        Ok(UnitTexts { service, timer })
+        let follower = if self.has_follower { Some(self.render_follower()?) } else { None };
+        Ok(UnitTexts { service, timer, follower })
+    }
+
+    fn render_follower(&self) -> Result<String, String> {
+        let target = if self.is_user_unit { "default.target" } else { "multi-user.target" };
+        Ok(format!(
+            "# Written by `etcdops backup --follow --install-timer`.\n\
+             [Unit]\nDescription=Continuous backup of the etcd cluster {}\n{}StartLimitIntervalSec=0\n\n\
+             [Service]\nUMask=0077\nRestart=always\nRestartSec=5\n{}ExecStart={} --follow\n\n\
+             [Install]\nWantedBy={target}\n",
+            escape_description(&self.cluster),
+            self.render_network(),
+            self.render_environment()?,
+            self.render_command_line()?,
+        ))
+    }
+
+    fn render_network(&self) -> &'static str {
+        if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" }
+    }
+
+    fn render_environment(&self) -> Result<String, String> {
+        let mut lines = String::new();
+        for (name, value) in &self.environment {
+            let escaped = quote_environment_word(&format!("{name}={value}"));
+            let escaped =
+                escaped.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
+            lines.push_str(&format!("Environment={escaped}\n"));
+        }
+        Ok(lines)
     }
 
     fn render_command_line(&self) -> Result<String, String> {
@@ -133,13 +161,14 @@ mod tests {
                 .into(),
             environment: vec![("HOME".to_owned(), "/root".to_owned())],
             is_user_unit: false,
+            has_follower: false,
         }
     }
 
     #[test]
     fn unusual_characters_are_escaped() {
         assert_eq!(format_unit_name(Task::Backup, "prod 1"), r"etcdops-backup-prod\x201");
-        let UnitTexts { service, timer } = job("6h").render().unwrap();
+        let UnitTexts { service, timer, .. } = job("6h").render().unwrap();
         assert!(
             service
                 .contains("ExecStart=/usr/local/bin/etcdops \"--config\" \"/srv/a b/$$x%%.yaml\" backup \"--yes\"\n"),

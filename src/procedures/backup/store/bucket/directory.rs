@@ -8,9 +8,11 @@ use object_store::ObjectMeta;
 
 use super::ObjectBucket;
 use super::cache::Contents;
+use super::changes::list_file_names;
 use super::errors::HOW_TO_UNARCHIVE;
 use super::owned::OwnedCopy;
 use crate::backup_list::StoredBackup;
+use crate::backup_list::chain::ChangeFiles;
 use crate::backup_list::off_site::UnusableCopy;
 use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
@@ -183,7 +185,8 @@ impl ObjectBucket {
             (Some(why), _) | (None, Some(Err(why))) => Entry::Foreign(why),
             (None, Some(Ok(manifest))) => {
                 let size = directory.size_of(&manifest.file);
-                Entry::Copy(Box::new(self.kept(manifest, size)), owned)
+                let changes = ChangeFiles::from_names(list_file_names(objects));
+                Entry::Copy(Box::new(self.kept(manifest, size).with_chain(&changes, 0)), owned)
             }
             // The manifest was deleted after the listing.
             (None, None) => Entry::Incomplete(owned),

@@ -1,7 +1,7 @@
 //! Finds the objects that etcdops owns in a bucket, and deletes them. No other module deletes objects.
 //!
-//! A manifest of etcdops proves ownership of itself, of the file that it names, and of the attachments, whose names are
-//! fixed. Before the manifest exists, the upload marker does the same. Other objects in the same directory are never deleted.
+//! A manifest of etcdops proves ownership of itself, of the file that it names, and of the attachments and change files,
+//! whose names are reserved. Before the manifest exists, the upload marker does the same. Other objects in the same directory are never deleted.
 
 use jiff::{SignedDuration, Timestamp};
 use object_store::path::Path;
@@ -9,6 +9,8 @@ use object_store::{ObjectMeta, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
 use super::ObjectBucket;
+use super::changes::{CopyDirectory, list_file_names};
+use crate::backup_list::chain::ChangeFile;
 use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::etcd_files::manifest::attachments::{DESCRIPTION_FILE, HOST_FILES_FILE};
@@ -37,6 +39,7 @@ pub(in crate::procedures::backup::store) struct OwnedCopy {
     file: String,
     /// Those that exist. An older version may have dropped them from the manifest.
     attachments: Vec<&'static str>,
+    change_files: Vec<String>,
     has_manifest: bool,
     has_upload_marker: bool,
     /// The last change to any object in the directory.
@@ -56,6 +59,7 @@ impl OwnedCopy {
             name: marker.name,
             file: marker.file,
             attachments: [DESCRIPTION_FILE, HOST_FILES_FILE].into_iter().filter(|file| contains(file)).collect(),
+            change_files: list_file_names(objects).filter_map(ChangeFile::parse).map(|file| file.name()).collect(),
             has_manifest: contains(MANIFEST),
             has_upload_marker: contains(MARKER_FILE),
             modified: Timestamp::from_second(modified).ok()?,
@@ -89,11 +93,31 @@ impl ObjectBucket {
             files.push(MANIFEST);
         }
         files.extend_from_slice(&copy.attachments);
+        files.extend(copy.change_files.iter().map(String::as_str));
         files.extend([copy.file.as_str(), MARKER_FILE]);
 
         for file in files {
             let deleted = self.delete_object(&self.path(&[&copy.name, file])?).await;
             deleted.map_err(|error| self.failed(&format!("delete copy {}", copy.name), &error))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the change files of a copy that are part of another one there.
+    pub(in crate::procedures::backup::store) async fn delete_merged_changes(
+        &self,
+        copy: &CopyDirectory,
+    ) -> Result<(), CallError> {
+        let merged = copy.files().merged;
+        if merged.is_empty() {
+            return Ok(());
+        }
+        let manifest = self.read_small(&copy.name, MANIFEST).await?.unwrap_or_default();
+        let Some(owned) = OwnedCopy::claim(Kind::Backup, &manifest, &copy.name, &copy.objects) else { return Ok(()) };
+
+        for file in merged {
+            let deleted = self.delete_object(&self.path(&[&owned.name, &file.name()])?).await;
+            deleted.map_err(|error| self.failed("delete a merged change file", &error))?;
         }
         Ok(())
     }
@@ -159,6 +183,7 @@ mod tests {
             name: "nightly".to_owned(),
             file: "snapshot.db.age".to_owned(),
             attachments: Vec::new(),
+            change_files: Vec::new(),
             has_manifest: false,
             has_upload_marker: true,
             modified: Timestamp::UNIX_EPOCH,
