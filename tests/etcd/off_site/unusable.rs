@@ -136,7 +136,9 @@ fn a_large_and_distant_bucket_is_read_only_once() {
     world.lose_backup_store();
     relay.forget_requests();
     let _ = world.cli.run(["backups", "fetch", &older[700]]).code(0);
-    assert_eq!(count_requests("list-type"), 0);
+    // Only the directory of the copy is listed, for its chain.
+    let listings: Vec<_> = relay.requests().into_iter().filter(|request| request.contains("list-type")).collect();
+    assert!(matches!(listings.as_slice(), [only] if only.contains(&older[700])), "{listings:?}");
     assert_eq!(list_copies(&world)["backups"].as_array().unwrap().len(), 721);
 
     relay.forget_requests();
