@@ -65,7 +65,7 @@ fn a_killed_run_resumes_reports_deleted_objects_and_is_undone() {
     run.kill().unwrap();
     run.wait().unwrap();
     etcds.control(0, &["del", widget]);
-    let resumed = cli.run(["resume", "--yes"]).code(1);
+    let resumed = cli.run(["resume", "--yes", "-v"]).code(1);
     let resumed =
         resumed.stderr_contains(&["Kubernetes deleted 1 restored object again", widget, "kube-controller-manager"]);
     assert_eq!(value(&etcds, claim), objects[3].1);
