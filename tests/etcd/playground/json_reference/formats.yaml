@@ -33,6 +33,7 @@ formats:
     types:
       ignored: like `problems`
       writes.accepted: boolean
+      restorable_until: object with `time` and `revision`
       members.fsync_ms: number
       members.connected_peers: strings
       members.cause: object with `kind` and `message`
@@ -116,7 +117,9 @@ formats:
       backup, `added` or `history`. A backup is usable if `verified` is set and `damage` is not.
       `attachments` is absent if the backup has none. Its `description` and `files` have a `size` and a `sha256`, and `files` also the saved
       `hosts` and the recipients in `to`. Its `unsaved` has a reason for each host whose files are missing. `backups extract --files` adds
-      `unpacked`, with the `directory`, and the numbers of files in `hosts` and `local`.
+      `unpacked`, with the `directory`, and the numbers of files in `hosts` and `local`. A backup with
+      [stored changes](../guide/continuous-backup.md) has `chain`, with their last `revision`, its time in `last_write`, and the reason in
+      `ends_early` if later changes are lost.
     only: [name, cluster, taken, how, form, path, size, sha256, cluster_id, host, version, revision, keys, members, attachments, verified, damage]
     types: {damage: string, verified: object with `at`, attachments: object with `description`}
   - name: prune/v1
@@ -128,8 +131,8 @@ formats:
     text: Printed by `backups diff`.
     types: {added: strings, changed: strings, removed: strings}
   - name: history/v1
-    text: Printed by `history`. `undo` is the command line that reverts the change.
-    types: {older_backup: string, changes.approximate_time: string, changes.key: string, changes.namespace: string}
+    text: Printed by `history`. `undo` is the command line that reverts the change. `time` is exact, and `null` unless a follower has stored the change.
+    types: {older_backup: string, changes.time: string, changes.approximate_time: string, changes.key: string, changes.namespace: string}
   - name: recover/v1
     text: >-
       Printed by `recover` without a method. `copies` has the data directory of each host, and `choices` the single methods. `way` names the method. Use
