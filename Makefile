@@ -82,7 +82,7 @@ gameday:
 	SEEDS="$(SEEDS)" FILTER=^lab::gameday:: NEXTEST_PROFILE=soak NEXTEST_RETRIES=0 NEXTEST_SUCCESS_OUTPUT=immediate tests/run slow
 
 # The binary of `make dist` beside etcdctl and ssh, on the lab. A failed benchmark does not stop the others.
-bench: BENCHMARKS ?= hosts run link far recovery large defrag migrate follow fleet pods
+bench: BENCHMARKS ?= hosts run link far recovery large defrag migrate follow growth fleet pods
 bench: dist
 	tests/setup pods
 	@env -u ETCDOPS tests/bench/machine
