@@ -3,16 +3,17 @@
 import contextlib
 import functools
 import os
-import signal
 import subprocess
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from support.playground import CommandError, Playground
 from support.processes import wait_until
 
 from scaling.etcd_meter import EtcdMeter, wait_until_idle
 from scaling.model import Command, Cost, Failure
+from scaling.timed_process import TimedProcess
 
 DEADLINE = float(os.environ.get("DEADLINE", "600"))
 ERRORS = (CommandError, OSError, subprocess.TimeoutExpired)
@@ -26,68 +27,55 @@ def measure_command(
             command.prepare(playground)
         wait_until_idle(playground.etcd)
 
+        arguments = [placeholders.get(word, word) for word in command.line.split()]
         with EtcdMeter(playground.etcd) as etcd:
-            run_command(playground, command, [placeholders.get(word, word) for word in command.line.split()])
+            process = run_command(playground, command, arguments)
     except ERRORS as error:
         clear_failed_run(playground)
         return Failure(str(error))
 
-    user, system, kibibytes = map(float, (playground.home / "usage").read_text().split())
     etcd_seconds = max(0.0, etcd.cpu_seconds - idle_load * etcd.process_seconds)
-    return Cost(user + system, kibibytes * 1024 / 1e6, etcd_seconds)
+    return Cost(process.cpu_seconds, process.megabytes, etcd_seconds)
 
 
-def run_command(playground: Playground, command: Command, arguments: list[str]) -> None:
-    # A child of Python would start with Python's peak memory.
-    wrapper = ("time", "--quiet", "--format=%U %S %M", "--output=usage")
+def run_command(playground: Playground, command: Command, arguments: list[str]) -> TimedProcess:
+    variables = []
     is_completion = arguments[-1] == "<TAB>"
     if is_completion:
         line = " ".join(["etcdops", *arguments[:-1], ""])
-        wrapper = ("env", "ETCDOPS_COMPLETE=bash", f"COMP_LINE={line}", f"COMP_POINT={len(line)}", *wrapper)
+        variables = ["ETCDOPS_COMPLETE=bash", f"COMP_LINE={line}", f"COMP_POINT={len(line)}"]
         arguments = []
 
     log = playground.home / "output"
-    with log.open("w") as output:
-        process = playground.spawn(*arguments, wrapper=wrapper, stdout=output, stderr=output, process_group=0)
-
     deadline = time.monotonic() + DEADLINE
+    process = TimedProcess(playground, arguments, variables, log)
     try:
         if command.drive:
             command.drive(playground, functools.partial(wait_beside, process, deadline))
-            interrupt(process)
-        process.wait(deadline - time.monotonic())
-    except (TimeoutError, subprocess.TimeoutExpired):
-        raise CommandError(f"still running after {DEADLINE:.0f} s\n{read_tail(playground)}") from None
+        elif not process.has_exited(within_seconds=DEADLINE):
+            raise TimeoutError
+    except TimeoutError:
+        raise CommandError(f"still running after {DEADLINE:.0f} s\n{read_tail(log)}") from None
     except ChildProcessError:
-        raise CommandError(f"exited early with {process.returncode}\n{read_tail(playground)}") from None
+        raise CommandError(f"exited early\n{read_tail(log)}") from None
     finally:
-        interrupt(process)
+        code = process.finish()
 
-    if process.returncode != 0:
-        raise CommandError(f"exited with {process.returncode}\n{read_tail(playground)}")
+    if code != 0:
+        raise CommandError(f"exited with {code}\n{read_tail(log)}")
     if is_completion and log.stat().st_size == 0:
         raise CommandError("completed nothing")
+    return process
 
 
-def wait_beside(process: subprocess.Popen, deadline: float, condition: Callable[[], bool]) -> None:
-    wait_until("the command is ready", lambda: process.poll() is not None or condition(), deadline - time.monotonic())
-    if process.returncode is not None:
+def wait_beside(process: TimedProcess, deadline: float, condition: Callable[[], bool]) -> None:
+    wait_until("the command is ready", lambda: process.has_exited() or condition(), deadline - time.monotonic())
+    if process.has_exited():
         raise ChildProcessError
 
 
-def interrupt(process: subprocess.Popen) -> None:
-    """Sends Ctrl-C, which `time` ignores, and then SIGKILL."""
-    for number in (signal.SIGINT, signal.SIGKILL):
-        if process.poll() is not None:
-            return
-
-        os.killpg(process.pid, number)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(20)
-
-
-def read_tail(playground: Playground) -> str:
-    lines = (playground.home / "output").read_text(errors="replace").splitlines()
+def read_tail(log: Path) -> str:
+    lines = log.read_text(errors="replace").splitlines()
     return "\n".join(line[:400] for line in lines[-20:] if line.strip())
 
 

@@ -16,6 +16,10 @@ def read_megabytes(pid: int, field: str) -> float:
     return next(int(line.split()[1]) for line in lines if line.startswith(field)) * 1024 / 1e6
 
 
+def is_zombie(pid: int) -> bool:
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+
+
 def find_processes(binary: Path) -> list[int]:
     pids = []
     for name in filter(str.isdigit, os.listdir("/proc")):
