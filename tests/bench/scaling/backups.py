@@ -26,6 +26,9 @@ def grow_backups(playground: Playground, _old_size: int, size: int) -> dict[str,
     for file, kept in (("etcdops.yaml", size + 100), ("half.yaml", size // 2)):
         playground.write_inventory(file, encrypt=ENCRYPTION, copies={"to": f"s3://{BUCKET}"}, keep={"last": kept})
 
+    # The follower takes a new base at both sizes.
+    (playground.store / ".follower.json").unlink(missing_ok=True)
+
     kubernetes.write_fixed_objects(playground)
     name = take_backup(playground)
     for hours_ago in range(1, size):

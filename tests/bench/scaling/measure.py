@@ -35,7 +35,10 @@ def measure_command(
         return Failure(str(error))
 
     etcd_seconds = max(0.0, etcd.cpu_seconds - idle_load * etcd.process_seconds)
-    return Cost(process.cpu_seconds, process.megabytes, etcd_seconds)
+
+    # A rehearsal does its work in child processes of etcdops.
+    cpu_seconds = process.cpu_seconds_with_children if arguments[0] == "rehearse" else process.cpu_seconds
+    return Cost(cpu_seconds, process.megabytes, etcd_seconds)
 
 
 def run_command(playground: Playground, command: Command, arguments: list[str]) -> TimedProcess:

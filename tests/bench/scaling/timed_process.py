@@ -13,13 +13,14 @@ from support.processes import is_zombie, read_cpu_seconds
 # the scripts for the playground's hosts, which vary by seconds with the other processes on the machine. So `time` is
 # paused until the CPU time of etcdops alone has been read from the zombie.
 PAUSE_TIME = 'echo $$ >pid; kill -STOP $PPID; exec "$@"'
-WRAPPER = ("time", "--quiet", "--format=%M", "--output=peak", "sh", "-c", PAUSE_TIME, "sh")
+WRAPPER = ("time", "--quiet", "--format=%U %S %M", "--output=usage", "sh", "-c", PAUSE_TIME, "sh")
 
 
 class TimedProcess:
     def __init__(self, playground: Playground, arguments: list[str], variables: list[str], log: Path) -> None:
         self.home = playground.home
         self.cpu_seconds = 0.0
+        self.cpu_seconds_with_children = 0.0
         self.megabytes = 0.0
 
         with log.open("w") as output:
@@ -48,5 +49,7 @@ class TimedProcess:
         self.time.send_signal(signal.SIGCONT)
         code = self.time.wait()
 
-        self.megabytes = int((self.home / "peak").read_text()) * 1024 / 1e6
+        user, system, kibibytes = map(float, (self.home / "usage").read_text().split())
+        self.cpu_seconds_with_children = user + system
+        self.megabytes = kibibytes * 1024 / 1e6
         return code
