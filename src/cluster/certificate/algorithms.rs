@@ -10,7 +10,9 @@ use rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, alg_id,
 };
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
-use rustls::{SignatureAlgorithm, SignatureScheme};
+use rustls::{NamedGroup, SignatureAlgorithm, SignatureScheme};
+
+use crate::base::sort::StableSort;
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
@@ -50,7 +52,10 @@ pub fn supported() -> WebPkiSupportedAlgorithms {
 
 /// ring's cryptography with these algorithms.
 pub fn provider() -> CryptoProvider {
-    CryptoProvider { signature_verification_algorithms: supported(), ..ring_provider() }
+    let mut provider = CryptoProvider { signature_verification_algorithms: supported(), ..ring_provider() };
+    // The first group is the one that is used. rustls puts P-384 there, which costs both ends ten times as much.
+    provider.kx_groups.stable_sort_by_key(|group| group.name() != NamedGroup::X25519);
+    provider
 }
 
 #[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no release of etcd requires")]
@@ -150,5 +155,16 @@ impl Signer for P521Key {
 
     fn scheme(&self) -> SignatureScheme {
         SignatureScheme::ECDSA_NISTP521_SHA512
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cheapest_key_exchange_comes_first_and_none_is_lost() {
+        let names: Vec<NamedGroup> = provider().kx_groups.iter().map(|group| group.name()).collect();
+        assert_eq!(names, [NamedGroup::X25519, NamedGroup::secp384r1, NamedGroup::secp256r1]);
     }
 }
