@@ -17,6 +17,7 @@ pub mod hint;
 pub mod humanize;
 pub mod id;
 pub mod join;
+pub mod key_pages;
 pub mod machine;
 pub mod memory_file;
 pub mod moment;

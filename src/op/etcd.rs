@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::keys::{KeyState, KeyWrite};
+use crate::base::key_pages::KeyRange;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -37,9 +38,8 @@ pub enum EtcdOp {
     MeasureKeys,
     /// The names of keys, in their order, without their values.
     ListKeys {
-        from: Vec<u8>,
-        /// The exclusive end of the range. Empty means no limit.
-        below: Vec<u8>,
+        /// Take it from a `KeyPages`.
+        range: KeyRange,
         /// 0 means the latest revision.
         revision: u64,
         limit: u64,

@@ -6,6 +6,7 @@ use super::PlaygroundError;
 use super::health::{connect, list_running_voters, query_members};
 use super::state::PlaygroundState;
 use crate::base::duration::Span;
+use crate::base::key_pages::{KeyPages, KeyRange};
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::op::etcd::EtcdResponse;
@@ -70,14 +71,20 @@ impl Keys {
     /// Returns the number of deleted keys.
     pub(super) async fn delete_all(&self) -> Result<u64, PlaygroundError> {
         let mut deleted = 0;
+        let mut pages = KeyPages::new(KeyRange::all());
 
         // The limit ends the loop if a client keeps writing.
-        for _ in 0..self.count().await?.div_ceil(KEYS_PER_TRANSACTION) {
-            let list = EtcdOp::ListKeys { from: vec![0], below: Vec::new(), revision: 0, limit: KEYS_PER_TRANSACTION };
-            let keys = self.read(list).await?;
+        let mut remaining = self.count().await?;
+        while remaining > 0
+            && let Some(range) = pages.next_range()
+        {
+            let keys = self.read(EtcdOp::ListKeys { range, revision: 0, limit: KEYS_PER_TRANSACTION }).await?;
             let count = keys.len() as u64;
-            if self.commit(keys.into_iter().map(|key| write(key.key, key.mod_revision, None)).collect()).await? {
+            remaining = remaining.saturating_sub(count);
+
+            if self.commit(keys.iter().map(|key| write(key.key.clone(), key.mod_revision, None)).collect()).await? {
                 deleted += count;
+                pages.advance(keys.iter().map(|key| key.key.as_slice()), count == KEYS_PER_TRANSACTION);
             }
         }
         Ok(deleted)

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::key_pages::KeyRange;
 use crate::base::printable::unescape_key;
 
 /// Keys and prefixes are in the form of `escape_key`.
@@ -25,29 +26,45 @@ impl Selection {
             })
     }
 
-    /// The range that contains all selected keys: from the first on, below the second. If the second one is empty, the range has no end.
-    pub fn range(&self) -> (Vec<u8>, Vec<u8>) {
+    /// The range that contains all selected keys.
+    pub fn range(&self) -> KeyRange {
         if let Some(key) = &self.key {
-            let key = unescape_key(key).into_owned();
-            let end = [key.as_slice(), b"\0"].concat();
-            return (key, end);
+            return KeyRange::of_key(&unescape_key(key));
         }
-        let begin = match (&self.prefix, &self.namespace) {
+        let prefix = match (&self.prefix, &self.namespace) {
             (Some(prefix), None) => prefix.as_str(),
             (Some(prefix), Some(_)) if prefix.starts_with(REGISTRY_PREFIX) => prefix,
             (_, Some(_)) => REGISTRY_PREFIX,
             (None, None) => "",
         };
-        let begin = unescape_key(begin).into_owned();
-        let mut end = begin.clone();
-        // Nothing comes after 0xff, so the byte before it is raised.
-        while end.last() == Some(&u8::MAX) {
-            end.pop();
+        KeyRange::with_prefix(&unescape_key(prefix))
+    }
+
+    /// The range from a selected key to the end of the selected keys that directly follow it.
+    pub fn range_from(&self, key: &[u8]) -> KeyRange {
+        let whole = self.range();
+        let own = match (&self.namespace, parse_kind_prefix(key)) {
+            (None, _) => return KeyRange { from: key.to_vec(), ..whole },
+            (Some(namespace), Some(kind)) => KeyRange::with_prefix(&[kind, namespace.as_bytes(), b"/"].concat()),
+            (Some(_), None) => KeyRange::of_key(key),
+        };
+        KeyRange { from: key.to_vec(), below: own.below.min(whole.below) }
+    }
+
+    /// Where the next selected key can be at the earliest, if `key` is an object of another namespace.
+    pub fn skip_from(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let namespace = self.namespace.as_ref()?.as_bytes();
+        let kind = parse_kind_prefix(key)?;
+        // `/registry/services/specs/NAME` would be a key of the namespace `specs`.
+        if parse_namespace(&[kind, b"name"].concat()) == Some(namespace) {
+            return None;
         }
-        if let Some(last) = end.last_mut() {
-            *last += 1;
+
+        let own = [kind, namespace, b"/"].concat();
+        if key.starts_with(&own) {
+            return None;
         }
-        (begin, end)
+        Some(if key < own.as_slice() { own } else { KeyRange::with_prefix(kind).below })
     }
 }
 
@@ -67,9 +84,57 @@ pub fn parse_namespace(key: &[u8]) -> Option<&[u8]> {
     }
 }
 
+/// The part of a key before its namespace, if all keys with that prefix have their namespace in the same place.
+fn parse_kind_prefix(key: &[u8]) -> Option<&[u8]> {
+    let namespace = parse_namespace(key).filter(|_| !key.starts_with(NAMESPACES_PREFIX))?;
+    let before_name = key.iter().rposition(|byte| *byte == b'/')?;
+    let prefix = &key[..before_name - namespace.len()];
+    (prefix != b"/registry/services/").then_some(prefix)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// All keys of up to four such parts, sorted.
+    fn list_registry_keys() -> Vec<Vec<u8>> {
+        let mut keys = vec!["/registry".to_owned()];
+        for _ in 0..4 {
+            let parts = ["a.b", "namespaces", "pods", "services", "shop", "shop-2", "specs"];
+            keys.extend(keys.clone().iter().flat_map(|key| parts.map(|part| format!("{key}/{part}"))));
+        }
+        keys.sort();
+        keys.dedup();
+        keys.into_iter().map(String::into_bytes).collect()
+    }
+
+    #[test]
+    fn skipping_other_namespaces_leaves_out_no_selected_key() {
+        let keys = list_registry_keys();
+        for namespace in ["shop", "specs", "namespaces"] {
+            let selection = Selection { namespace: Some(namespace.to_owned()), ..Selection::default() };
+            let selected: Vec<&Vec<u8>> = keys.iter().filter(|key| selection.contains(key)).collect();
+
+            for key in &keys {
+                let Some(next) = selection.skip_from(key) else { continue };
+                assert!(
+                    *key < next && !selected.iter().any(|own| *own >= key && **own < next),
+                    "{}",
+                    key.escape_ascii()
+                );
+            }
+            for key in selected {
+                let range = selection.range_from(key);
+                assert!(range.from == *key && range.below > *key, "{}", key.escape_ascii());
+            }
+        }
+
+        let shop = Selection { namespace: Some("shop".to_owned()), ..Selection::default() };
+        assert_eq!(shop.skip_from(b"/registry/pods/a/web").unwrap(), b"/registry/pods/shop/");
+        assert_eq!(shop.skip_from(b"/registry/services/specs/team/web").unwrap(), b"/registry/services/specs0");
+        assert_eq!(shop.range_from(b"/registry/a.b/jobs/shop/web").below, b"/registry/a.b/jobs/shop0");
+        assert_eq!(shop.range_from(b"/registry/namespaces/shop").below, b"/registry/namespaces/shop\0");
+    }
 
     #[test]
     fn a_namespace_is_found_in_every_kind_of_object() {
@@ -99,11 +164,11 @@ mod tests {
     fn a_key_that_is_not_utf8_is_named_as_it_is_shown() {
         let below = |prefix: &str| Selection { prefix: Some(prefix.to_owned()), ..Selection::default() };
         assert!(below("\\xff").contains(b"\xff\xff") && !below("\\xff").contains(b"\\xff"));
-        assert_eq!(below("\\xff\\xff").range(), (b"\xff\xff".to_vec(), Vec::new()));
-        assert_eq!(below("a\\xff").range(), (b"a\xff".to_vec(), b"b".to_vec()));
+        assert_eq!(below("\\xff\\xff").range(), KeyRange { from: b"\xff\xff".to_vec(), below: Vec::new() });
+        assert_eq!(below("a\\xff").range(), KeyRange { from: b"a\xff".to_vec(), below: b"b".to_vec() });
         let one = Selection { key: Some("a\\xfe".to_owned()), ..Selection::default() };
         assert!(one.contains(b"a\xfe") && !one.contains(b"a\\xfe"));
-        assert_eq!(one.range(), (b"a\xfe".to_vec(), b"a\xfe\0".to_vec()));
+        assert_eq!(one.range(), KeyRange { from: b"a\xfe".to_vec(), below: b"a\xfe\0".to_vec() });
     }
 
     #[test]
@@ -114,8 +179,8 @@ mod tests {
                 namespace: namespace.map(str::to_owned),
                 key: key.map(str::to_owned),
             };
-            let (begin, end) = selection.range();
-            (String::from_utf8(begin).unwrap(), String::from_utf8(end).unwrap())
+            let KeyRange { from, below } = selection.range();
+            (String::from_utf8(from).unwrap(), String::from_utf8(below).unwrap())
         };
         let pair = |begin: &str, end: &str| (begin.to_owned(), end.to_owned());
         assert_eq!(range(None, None, None), pair("", ""));

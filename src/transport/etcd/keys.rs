@@ -6,6 +6,7 @@ use etcd_client::{
 };
 
 use super::convert::{parse_header, to_signed, to_unsigned};
+use crate::base::key_pages::KeyRange;
 use crate::base::secret::Secret;
 use crate::op::EtcdResponse;
 use crate::op::keys::{KeyContent, KeyState, KeyWrite};
@@ -17,18 +18,14 @@ fn kv_client(client: &Client) -> KvClient {
     client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
-pub(super) async fn list(
-    client: &Client,
-    from: &[u8],
-    below: &[u8],
-    revision: u64,
-    limit: u64,
-) -> Result<EtcdResponse, Error> {
-    let options = GetOptions::new().with_keys_only().with_revision(to_signed(revision)).with_limit(to_signed(limit));
-    let options = if below.is_empty() { options.with_from_key() } else { options.with_range(below) };
-    // No cluster has the empty key, and etcd does not accept it.
-    let from = if from.is_empty() { &[0] } else { from };
-    let response = kv_client(client).get(from, Some(options)).await?;
+pub(super) fn page_options(range: &KeyRange, limit: u64) -> GetOptions {
+    let options = GetOptions::new().with_limit(to_signed(limit));
+    if range.below.is_empty() { options.with_from_key() } else { options.with_range(range.below.clone()) }
+}
+
+pub(super) async fn list(client: &Client, range: &KeyRange, revision: u64, limit: u64) -> Result<EtcdResponse, Error> {
+    let options = page_options(range, limit).with_keys_only().with_revision(to_signed(revision));
+    let response = kv_client(client).get(range.from.clone(), Some(options)).await?;
     Ok(EtcdResponse::Keys {
         keys: response.kvs().iter().map(parse_key).collect(),
         more: response.more(),

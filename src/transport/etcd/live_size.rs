@@ -1,8 +1,9 @@
 //! Estimates the size of a database without its key history. etcd reports that size only after a compaction.
 
-use etcd_client::{Client, Error, GetOptions};
+use etcd_client::{Client, Error, KeyValue};
 
-use super::convert::to_signed;
+use super::keys::page_options;
+use crate::base::key_pages::{KeyPages, KeyRange};
 use crate::op::EtcdResponse;
 
 const PAGE_BYTES: u64 = 4096;
@@ -43,12 +44,13 @@ impl Leaves {
 pub(super) async fn measure(client: &Client) -> Result<EtcdResponse, Error> {
     let mut client = client.kv_client().max_decoding_message_size(usize::MAX);
     let mut leaves = Leaves::default();
-    let mut from = vec![0];
+    let mut pages = KeyPages::new(KeyRange::all());
     let mut limit = MIN_KEYS;
 
-    loop {
-        let options = GetOptions::new().with_from_key().with_serializable().with_limit(to_signed(limit));
-        let response = client.get(from, Some(options)).await?;
+    while let Some(range) = pages.next_range() {
+        let options = page_options(&range, limit).with_serializable();
+        let response = client.get(range.from, Some(options)).await?;
+        pages.advance(response.kvs().iter().map(KeyValue::key), response.more());
 
         let mut largest = ENTRY_OVERHEAD;
         for key in response.kvs() {
@@ -57,12 +59,12 @@ pub(super) async fn measure(client: &Client) -> Result<EtcdResponse, Error> {
             largest = largest.max(bytes);
         }
 
-        let Some(last) = response.kvs().last().filter(|_| response.more()) else {
-            return Ok(EtcdResponse::Measured(leaves.total_bytes()));
-        };
-        from = [last.key(), &[0]].concat();
-        limit = (RESPONSE_BYTES / largest).min(limit * 2).clamp(MIN_KEYS, MAX_KEYS);
+        // A short page says little about the size of the keys.
+        if response.more() {
+            limit = (RESPONSE_BYTES / largest).min(limit * 2).clamp(MIN_KEYS, MAX_KEYS);
+        }
     }
+    Ok(EtcdResponse::Measured(leaves.total_bytes()))
 }
 
 #[cfg(test)]

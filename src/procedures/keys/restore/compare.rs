@@ -1,6 +1,5 @@
 //! Compares a backup with the cluster. Both are read in the order of their keys.
 
-use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
@@ -125,29 +124,25 @@ async fn compare_all(
     };
 
     let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
-    let mut wanted = next()?;
-    let mut state = live.next().await?;
-    comparison.tally.found.revision = live.revision;
+    comparison.tally.found.revision = live.pin_revision().await?;
 
-    loop {
-        let order = match (&wanted, &state) {
-            (None, None) => break,
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (Some((key, _)), Some(state)) => key.cmp(&state.key),
-        };
-        let in_backup = if order.is_le() { wanted.take() } else { None };
-        let in_cluster = if order.is_ge() { state.take() } else { None };
-        comparison.take(in_backup, in_cluster).await?;
+    while let Some((key, summary)) = next()? {
+        if !compare.delete_extra {
+            live.narrow_to(&key);
+        }
+        while let Some(extra) = live.next_if(|live| live < key.as_slice()).await? {
+            comparison.take(None, Some(extra)).await?;
+        }
 
-        if order.is_le() {
-            wanted = next()?;
-        }
-        if order.is_ge() {
-            state = live.next().await?;
-        }
+        let state = live.next_if(|live| live == key).await?;
+        comparison.take(Some((key, summary)), state).await?;
     }
 
+    while compare.delete_extra
+        && let Some(extra) = live.next().await?
+    {
+        comparison.take(None, Some(extra)).await?;
+    }
     comparison.finish().await
 }
 
