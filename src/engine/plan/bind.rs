@@ -9,10 +9,13 @@ use serde_json::{Map, Value, json};
 
 use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
 use crate::cluster::host::Host;
-use crate::engine::runbook::scope::{collapse_entities, try_collapse_entities};
+use crate::engine::runbook::scope::{MAX_LET_DEPTH, collapse_entities, try_collapse_entities};
 use crate::step::deferred::{DEFERRED_KEY, Slot};
 
 use super::scope::ExpressionCache;
+
+/// Names that each repeat the previous one would otherwise fill the memory.
+const MAX_LET_MEBIBYTES: usize = 16;
 
 /// The steps whose output expressions can read, by step ID.
 #[derive(Clone, Debug, Default)]
@@ -208,7 +211,7 @@ impl<'a> Scope<'a> {
         }
 
         if self.let_names.deferred.contains(written) {
-            let deferred = self.eval_template(&self.let_names.texts[written], depth + 1)?;
+            let deferred = self.eval_let_text(written, &self.let_names.texts[written], depth)?;
             return Ok(deferred[DEFERRED_KEY].clone());
         }
 
@@ -251,11 +254,8 @@ impl<'a> Scope<'a> {
         if cached.is_some() {
             return Ok(cached);
         }
-        if depth >= MAX_LET_DEPTH {
-            return Err(format!("`let` names form a cycle: {name}"));
-        }
 
-        let value = EngineValue::from(self.eval_template(text, depth + 1)?);
+        let value = EngineValue::from(self.eval_let_text(name, text, depth)?);
         // Deferred values are not cached, because their slots depend on the steps planned so far.
         if !self.let_names.deferred.contains(name) {
             let mut values = self.let_values.borrow_mut();
@@ -264,6 +264,28 @@ impl<'a> Scope<'a> {
         }
         Ok(Some(value))
     }
+
+    fn eval_let_text(&self, name: &str, text: &str, depth: u8) -> Result<Value, String> {
+        if depth >= MAX_LET_DEPTH {
+            return Err(format!("`{name}` is nested in {MAX_LET_DEPTH} other `let` names"));
+        }
+
+        let value = self.eval_template(text, depth + 1)?;
+        if measure_memory(&value) > MAX_LET_MEBIBYTES << 20 {
+            return Err(format!("`let.{name}` is larger than the limit of {MAX_LET_MEBIBYTES} MiB"));
+        }
+        Ok(value)
+    }
+}
+
+fn measure_memory(value: &Value) -> usize {
+    let inner = match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(measure_memory).sum(),
+        Value::Object(fields) => fields.iter().map(|(key, field)| key.len() + measure_memory(field)).sum(),
+        _ => 0,
+    };
+    size_of::<Value>() + inner
 }
 
 /// The `let` names of a runbook.
@@ -329,8 +351,6 @@ fn find_host_output<'v>(fact: &'v Value, host: &str) -> Option<&'v Value> {
     let outputs = fact.get("all")?.as_array()?;
     outputs.iter().find(|output| output.get("host").and_then(Value::as_str) == Some(host))
 }
-
-const MAX_LET_DEPTH: u8 = 16;
 
 /// Accepts a single name or a list of names.
 pub fn parse_names(value: Value) -> Result<Vec<String>, String> {

@@ -16,6 +16,9 @@ use super::types::ParameterType;
 use crate::step::OutputType;
 
 use tables::{ANY_LIST, BACKUPS, HOSTS, MEMBERS, TEXTS};
+
+/// The longest chain of `let` names that each read the next.
+pub const MAX_LET_DEPTH: u8 = 16;
 pub use tables::{BACKUP, HOST, MEMBER, ROOTS};
 pub use values::{collapse_entities, make_entity, try_collapse_entities};
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::resolve::{StepOutput, VisibleNames, infer_filter_type, let_depends_on, parse_attributes};
+use super::resolve::{StepOutput, VisibleNames, find_let_fault, infer_filter_type, parse_attributes};
 use super::templates::find_path_starts;
 use crate::base::expr::{Expr, Template};
 use crate::engine::registry::{action_kind, list_outputs};
@@ -104,7 +104,7 @@ impl VisibleNames<'_> {
     /// Visits a `let` definition again where it is used, because only there the type of a loop's item is known.
     fn record_let(&self, name: &str) {
         if let Some(text) = self.runbook.names.get(name)
-            && !let_depends_on(self.runbook, name, name)
+            && find_let_fault(self.runbook, name).is_none()
             && let Ok(template) = Template::parse(text)
         {
             for (expr, start) in template.expressions() {

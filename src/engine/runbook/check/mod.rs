@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use self::includes::IncludeStats;
-use self::resolve::{StepOutput, VisibleNames, let_depends_on};
+use self::resolve::{LetFault, StepOutput, VisibleNames, find_let_fault};
 use self::templates::Timing;
 use super::catalogue::Catalogue;
 use super::document::{CheckedFile, Document, child_pointer};
+use super::scope::MAX_LET_DEPTH;
 use super::scope::{RESERVED, Type};
 use super::shape::TemplateType;
 use super::types::{Runbook, Step};
@@ -146,14 +147,17 @@ impl<'a> Checker<'a> {
     fn check_let(&mut self, name: &'a str, text: &'a str) {
         let pointer = child_pointer("/let", name);
         self.check_declared_name(&pointer, name, "variable");
-        if let_depends_on(self.runbook, name, name) {
-            self.report_key_error(
-                &pointer,
-                format!("`{name}` refers to itself"),
-                "names under `let` must not form a cycle",
-            );
-            return;
+        if let Some(fault) = find_let_fault(self.runbook, name) {
+            let (message, hint) = match fault {
+                LetFault::Cycle => (format!("`{name}` refers to itself"), "names under `let` must not form a cycle"),
+                LetFault::TooDeep => (
+                    format!("`{name}` begins a chain of more than {MAX_LET_DEPTH} `let` names"),
+                    "merge some of them into one expression",
+                ),
+            };
+            return self.report_key_error(&pointer, message, hint);
         }
+
         let mut widest_scope = self.root_scope();
         widest_scope.on_hosts = true;
         let loops = self.runbook.all_steps().into_iter().rev().filter(|step| step.for_each.is_some());

@@ -1,7 +1,7 @@
 //! Resolves the references in expressions, and infers their types.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::expr::{Expr, Template};
 use crate::base::suggest::closest_match;
@@ -9,7 +9,7 @@ use crate::base::yaml::Diagnostic;
 use crate::engine::registry::list_outputs;
 use crate::engine::runbook::document::CheckedFile;
 use crate::engine::runbook::embedded::is_part;
-use crate::engine::runbook::scope::{Field, ROOTS, Type};
+use crate::engine::runbook::scope::{Field, MAX_LET_DEPTH, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
 use crate::step::kind::ActionKind;
 
@@ -140,7 +140,7 @@ impl VisibleNames<'_> {
         let Ok(template) = Template::parse(text) else {
             return Ok(unknown);
         };
-        if let_depends_on(self.runbook, name, name) {
+        if find_let_fault(self.runbook, name).is_some() {
             return Ok(unknown);
         }
         let mut is_deferred = false;
@@ -230,25 +230,33 @@ impl VisibleNames<'_> {
     }
 }
 
-/// Whether the `let` variable `from` refers to `to`, directly or indirectly.
-pub(super) fn let_depends_on(runbook: &Runbook, from: &str, to: &str) -> bool {
-    let mut open = vec![from.to_owned()];
-    let mut known: Vec<String> = Vec::new();
-    while let Some(name) = open.pop() {
-        let Some(text) = runbook.names.get(&name) else { continue };
-        let Ok(template) = Template::parse(text) else { continue };
-        for path in template.references() {
-            let next = path.split('.').next().unwrap_or_default().to_owned();
-            if next == to {
-                return true;
-            }
-            if !known.contains(&next) {
-                known.push(next.clone());
-                open.push(next);
-            }
+/// Why a `let` variable cannot be evaluated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LetFault {
+    Cycle,
+    TooDeep,
+}
+
+pub(super) fn find_let_fault(runbook: &Runbook, name: &str) -> Option<LetFault> {
+    let mut level = BTreeSet::from([name]);
+    let mut seen = BTreeSet::new();
+    for _ in 0..MAX_LET_DEPTH {
+        level = level.iter().flat_map(|outer| list_inner_lets(runbook, outer)).collect();
+        if level.contains(name) {
+            return Some(LetFault::Cycle);
         }
+        seen.extend(level.iter().copied());
     }
-    false
+
+    // With fewer names, the chain has entered a cycle, which is reported at the names that form it.
+    (!level.is_empty() && seen.len() >= usize::from(MAX_LET_DEPTH)).then_some(LetFault::TooDeep)
+}
+
+/// The `let` variables that the definition of `name` reads.
+fn list_inner_lets<'r>(runbook: &'r Runbook, name: &str) -> Vec<&'r str> {
+    let Some(Ok(template)) = runbook.names.get(name).map(|text| Template::parse(text)) else { return Vec::new() };
+    let roots = template.references().iter().filter_map(|path| path.split('.').next());
+    roots.filter_map(|root| runbook.names.get_key_value(root)).map(|(inner, _)| inner.as_str()).collect()
 }
 
 /// Returns the expression if `text` consists of exactly one `${{ … }}`. `template` must be parsed from `text`.
