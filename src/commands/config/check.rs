@@ -156,17 +156,23 @@ struct CheckedHosts {
 
 /// Checks all hosts in parallel, and every endpoint.
 async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> CheckedHosts {
-    let hosts = join_all(cluster.hosts.iter().map(async |host| {
+    let examined = examine(cluster, transport, Request::new(timeout, Depth::Brief)).await;
+    let hosts = join_all(cluster.hosts.iter().zip(&examined.hosts).map(async |(host, (_, inspected))| {
         if host.shell == Shell::Pod {
             return Err(check_pod_access(host, transport, timeout).await);
         }
         if !transport.can_reach_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
+        if let Ok(service) = inspected {
+            return Ok(Box::new(service.clone()));
+        }
+
+        // The examination does not wait for a spare host or for that of an unreachable member, and keeps no error.
         let observation = observe::execute_query(&Query::service(&host.name), cluster, transport, timeout).await;
         observation.read::<ServiceState>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
-    let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(timeout, Depth::Brief)));
+    let hosts = hosts.await;
     let observed = examined.evidence.observed.clone();
 
     let mut found = Vec::new();
