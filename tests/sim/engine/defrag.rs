@@ -92,6 +92,18 @@ fn a_learner_that_cannot_be_stopped_makes_the_run_incomplete() {
 }
 
 #[test]
+fn the_history_is_compacted_although_a_learner_rejects_that_request() {
+    let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).spare(1).build();
+    world.join("etcd-4", true);
+    // Without its host the learner is not stopped, so the compaction is all that concerns it.
+    cluster.hosts.clear();
+
+    let told = run(&world, &cluster, true, &[]);
+    assert!(told.failed.is_none(), "{:?}", told.failed);
+    assert!(world.change_count() > 0);
+}
+
+#[test]
 fn plan_warns_if_disk_space_cannot_be_checked() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |cluster: &ClusterConfig| {

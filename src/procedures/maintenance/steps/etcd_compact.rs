@@ -57,7 +57,11 @@ impl Action for EtcdCompact {
         let observed = observations.cluster().ok()?;
         let mut call = membership::call_leader(context, observations, EtcdOp::Compact { revision })?;
         if let (Some(member), CallTarget::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
-            endpoint.clone_from(&observation::find_member(observed, member).ok()??.endpoint);
+            let state = observation::find_member(observed, member).ok()??;
+            // A learner rejects the request, and gets the compaction from the leader.
+            if state.member.as_ref().is_none_or(|member| !member.learner) {
+                endpoint.clone_from(&state.endpoint);
+            }
         }
         let database = largest(observed);
         Some(Call { timeout: rewrite_timeout(context, database), ..call })
