@@ -2,7 +2,8 @@
 ours=$root
 fence=$root/$cluster.fenced
 fenced() { [ -e "$fence" ]; }
-ticks() { s=$(cat "/proc/$1/stat" 2>/dev/null) || return 1; s=${s##*) }; set -- $s; [ "$1" != Z ] && printf '%s' "${20}"; }
+# The other threads of a zombie keep its ports and files open until they have exited too.
+ticks() { s=$(cat "/proc/$1/stat" 2>/dev/null) || return 1; s=${s##*) }; set -- $s; [ "$1" != Z ] || [ "${18}" -gt 1 ] && printf '%s' "${20}"; }
 alive() {
   pid=; began=
   [ -s "$folder/pid" ] && read -r pid began <"$folder/pid" && [ -n "$began" ] && [ "$(ticks "$pid")" = "$began" ]

@@ -44,6 +44,29 @@ async fn the_last_member_runs_while_another_one_is_connected() {
 }
 
 #[tokio::test]
+async fn a_stop_waits_for_the_last_thread() {
+    const PROGRAM: &str = "import ctypes, pathlib, signal, threading, time
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+threading.Thread(target=lambda: (time.sleep(3), pathlib.Path('finished').touch())).start()
+pathlib.Path('started').touch()
+ctypes.CDLL(None).pthread_exit(0)
+";
+    let world = World::new();
+    write(world.path("main.py"), PROGRAM);
+    write(world.path("argv"), "/usr/bin/python3\nmain.py\n");
+    world.ask(op::Start { enable: false, unfence: false }.into()).await.unwrap();
+    let started = async {
+        while !Path::new(&world.path("started")).exists() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, started).await.unwrap();
+
+    world.ask(stop(None)).await.unwrap();
+    assert!(Path::new(&world.path("finished")).exists());
+}
+
+#[tokio::test]
 async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let world = World::new();
     write(world.path("argv"), "sleep\n60\n");
