@@ -36,7 +36,7 @@ pub fn register_store(directory: &Path, has_group: bool) {
 fn find_store(path: &Path) -> Option<(PathBuf, PathBuf, bool)> {
     let path = std::path::absolute(path).ok()?;
     let stores = STORES.lock().unwrap_or_else(PoisonError::into_inner);
-    let (directory, has_group) = stores.iter().rfind(|(directory, _)| path.starts_with(directory))?;
+    let (directory, has_group) = path.ancestors().find_map(|ancestor| stores.get_key_value(ancestor))?;
     let root = directory.parent()?;
     Some((root.to_owned(), path.strip_prefix(root).ok()?.to_owned(), *has_group))
 }
