@@ -61,11 +61,13 @@ BACKUPS = Dimension(
         Command("backups get KEY --from BACKUP", flat=True),
         Command("backups get KEY"),
         Command("backups fetch OLD", flat=True, prepare=delete_local_backup),
-        Command("backups remove OLD --yes", flat=True),
+        # It checks whether the backup is the newest good one.
+        Command("backups remove OLD --yes"),
         Command("backups sync --yes"),
         Command("recover --plan"),
         Command("recover --from-backup --plan"),
-        Command("recover --from-backup BACKUP --plan", flat=True),
+        # The other backups show what the restore loses.
+        Command("recover --from-backup BACKUP --plan"),
         Command("rehearse"),
         Command("rehearse BACKUP", flat=True),
         Command("history", prepare=delete_namespace),

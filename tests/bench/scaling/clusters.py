@@ -46,7 +46,8 @@ def grow_clusters(playground: Playground, old_size: int, size: int) -> dict[str,
         copy_runs(source, clusters[serial], serial)
 
     delete_indexes(playground.runs)
-    playground.etcdops("runs", "list", "--cluster=playground")
+    # Fills the caches.
+    playground.etcdops("runs", "list")
     return {"RUN": make_run_id(hours_ago=1)}
 
 

@@ -71,6 +71,10 @@ def lose_quorum(playground: Playground) -> None:
         shutil.rmtree(playground.root / "hosts" / host / "data/member")
 
 
+def restore_part(line: str, delete: Callable[[Playground], None]) -> Command:
+    return Command(line, flat=True, reads_database=True, prepare=delete)
+
+
 INSPECTION = [
     Command("health"),
     Command("diagnose --for 2s"),
@@ -83,8 +87,8 @@ INSPECTION = [
 ]
 NAMESPACE_RESTORE = [
     Command("history", prepare=delete_namespace),
-    Command("restore-keys --namespace NS --from BACKUP --plan", flat=True, prepare=delete_namespace),
-    Command("restore-keys --namespace NS --from BACKUP --yes", flat=True, prepare=delete_namespace),
+    restore_part("restore-keys --namespace NS --from BACKUP --plan", delete_namespace),
+    restore_part("restore-keys --namespace NS --from BACKUP --yes", delete_namespace),
 ]
 MAINTENANCE = [
     Command("rehearse BACKUP"),
@@ -113,12 +117,12 @@ KEYS = Dimension(
     grow=grow_keys,
     commands=[
         *INSPECTION,
-        Command("backups keys BACKUP --namespace NS", flat=True),
-        Command("backups get KEY --from BACKUP", flat=True),
+        Command("backups keys BACKUP --namespace NS"),
+        Command("backups get KEY --from BACKUP"),
         Command("backups diff BACKUP BACKUP"),
         *NAMESPACE_RESTORE,
-        Command("restore-keys --prefix PREFIX --from BACKUP --plan", flat=True, prepare=delete_prefix),
-        Command("restore-keys --prefix PREFIX --from BACKUP --yes", flat=True, prepare=delete_prefix),
+        restore_part("restore-keys --prefix PREFIX --from BACKUP --plan", delete_prefix),
+        restore_part("restore-keys --prefix PREFIX --from BACKUP --yes", delete_prefix),
         Command("restore-keys --prefix / --from BACKUP --plan", prepare=delete_some_secrets),
         Command("restore-keys --prefix / --from BACKUP --yes", prepare=delete_some_secrets),
         *MAINTENANCE,

@@ -22,6 +22,8 @@ class Command:
     line: str
     # It concerns one cluster, backup or namespace, so its cost should not grow.
     flat: bool = False
+    # A database has no index of its keys, so etcdops reads all of it. Only the cost to etcd can be flat.
+    reads_database: bool = False
     # Tells two rows with the same arguments apart.
     note: str = ""
     # Runs first, and is not measured.

@@ -11,11 +11,13 @@ FLAT_LIMIT = 2
 # A smaller value counts as this much, because it is mostly noise. One garbage collection can cost etcd a second.
 FLOORS = Cost(cpu_seconds=0.1, megabytes=20, etcd_cpu_seconds=0.5)
 DECIMALS = (2, 0, 2)
+ETCD_COLUMN = Cost._fields.index("etcd_cpu_seconds")
 LABEL_WIDTH = 50
 
 LEGEND = f"""\
 !     grows more than {GROWTH_LIMIT} times, or more than {FLAT_LIMIT} times in a flat row
 flat  should be flat, because the command concerns one cluster, backup or namespace
+etcd  the same, but only for etcd, because etcdops must read the whole backup
 Growth counts a value as at least {FLOORS.cpu_seconds} s, {FLOORS.megabytes} MB, or {FLOORS.etcd_cpu_seconds} s of etcd.\
 """
 
@@ -47,12 +49,19 @@ def format_growth(row: Row, column: int) -> str:
         return ""
 
     growth = max(large[column], FLOORS[column]) / max(usual[column], FLOORS[column])
-    limit = FLAT_LIMIT if row.command.flat else GROWTH_LIMIT
+    is_flat = row.command.flat and (column == ETCD_COLUMN or not row.command.reads_database)
+    limit = FLAT_LIMIT if is_flat else GROWTH_LIMIT
     return f"{growth:.1f}{'!' if growth > limit else ' '}"
 
 
+def describe_expectation(command: Command) -> str:
+    if not command.flat:
+        return ""
+    return "etcd" if command.reads_database else "flat"
+
+
 def format_row(row: Row) -> str:
-    line = f"{row.command.label:{LABEL_WIDTH}} {'flat' if row.command.flat else '':4}"
+    line = f"{row.command.label:{LABEL_WIDTH}} {describe_expectation(row.command):4}"
     for column in range(len(FLOORS)):
         usual, large = (format_value(row.results.get(size), column) for size in ("usual", "large"))
         line += f"{usual:>7}{large:>7}{format_growth(row, column):>7}"
