@@ -66,6 +66,11 @@ impl RunId {
         self.latest_start_time().unwrap_or(Timestamp::MAX)
     }
 
+    /// Whether `name` is a prefix of the ID, or its four-character suffix.
+    pub fn is_named_by(&self, name: &str) -> bool {
+        !name.is_empty() && (self.0.starts_with(name) || (name.len() == 4 && self.0.ends_with(name)))
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -73,13 +78,10 @@ impl RunId {
 
 /// Finds the only run whose ID starts with `prefix`. The four-character suffix is also accepted.
 pub fn resolve<'a>(prefix: &str, runs: &'a [RunId]) -> Result<&'a RunId, RunIdError> {
-    let fits = |run: &&RunId| {
-        !prefix.is_empty() && (run.0.starts_with(prefix) || (prefix.len() == 4 && run.0.ends_with(prefix)))
-    };
     if let Some(exact) = runs.iter().find(|run| run.0 == prefix) {
         return Ok(exact);
     }
-    let found: Vec<&RunId> = runs.iter().filter(fits).collect();
+    let found: Vec<&RunId> = runs.iter().filter(|run| run.is_named_by(prefix)).collect();
     match found.as_slice() {
         [] => Err(RunIdError::Unknown(prefix.to_owned())),
         [one] => Ok(one),

@@ -132,7 +132,7 @@ impl CompletionSource {
             ValueKind::Hosts => self.hosts(),
             ValueKind::Members => self.members(),
             ValueKind::Endpoints => self.endpoints(),
-            ValueKind::Runs => Self::runs(),
+            ValueKind::Runs => self.runs(),
             ValueKind::Runbooks => self.runbooks(),
             ValueKind::Backups | ValueKind::BackupsAndFiles => self.backups(),
             ValueKind::Guards => guards(),
@@ -215,10 +215,16 @@ impl CompletionSource {
         self.entries().into_iter().flat_map(of).collect()
     }
 
-    fn runs() -> Vec<(String, String)> {
+    fn runs(&self) -> Vec<(String, String)> {
         let store = Store::new(dirs::runs());
-        let runs = store.list().unwrap_or_default();
-        runs.iter().map(|run| (run.to_string(), String::new())).collect()
+        let listed = match &self.global.cluster {
+            Some(cluster) => store.list_ids_of(cluster),
+            None => store.list_ids(),
+        };
+
+        let mut runs = listed.unwrap_or_default();
+        runs.sort_unstable();
+        runs.iter().rev().map(|run| (run.to_string(), String::new())).collect()
     }
 
     /// Newest first, with size and revision.

@@ -25,7 +25,6 @@ use crate::session::input::act_options::ActOptions;
 use crate::session::input::choose;
 use crate::session::input::confirm::confirm_yes_no;
 use crate::session::last_known::remembered::save_observed;
-use crate::session::runs::run_retention;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::can_prompt;
@@ -107,16 +106,14 @@ async fn back_up_fleet(context: &Context, args: &BackupArgs, job: Option<Job>) -
     args.act.is_confirmed = true;
     args.act.is_previewed = true;
     let interrupt = signals::listen(&context.ui);
-    let exit = fleet.run(async move |context| {
-        if interrupt.is_stop_requested() {
-            return Err(Failure::refused("interrupted before the backup started"));
-        }
-        back_up_and_record(context, &args, job.clone()).await
-    });
-    let exit = exit.await;
-
-    run_retention::prune_inventory(context, fleet.inventory());
-    exit
+    fleet
+        .run(async move |context| {
+            if interrupt.is_stop_requested() {
+                return Err(Failure::refused("interrupted before the backup started"));
+            }
+            back_up_and_record(context, &args, job.clone()).await
+        })
+        .await
 }
 
 async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {

@@ -307,7 +307,11 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn copy(&self, name: &str, dir: &Path) -> Result<Exit, Failure> {
-        let found = self.list_backups().await?;
+        // Only a prefix or a typo needs the other backups.
+        let found = match self.perform(BackupStoreOp::Find { name: name.to_owned() }).await {
+            Ok(BackupStoreResponse::Found(Some(backup))) => BackupList { backups: vec![*backup], broken: Vec::new() },
+            _ => self.list_backups().await?,
+        };
         let backup = self.find(&found, Some(name))?;
         let op = BackupStoreOp::Copy { name: backup.manifest.name.clone(), to: dir.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error))?;

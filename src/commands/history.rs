@@ -68,7 +68,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
         ui.warn(&format!("the stored changes end at revision {revision}, because {reason}"));
     }
 
-    let older = older_backup(&reader.backup_list, &backup, *query.revisions.start());
+    let older = older_backup(reader.backup_list()?, &backup, *query.revisions.start());
     let similar = similar.as_deref();
     HistoryView { backup: &manifest.name, query: &query, history: &history, similar, older, now: context.now() }
         .show(ui);
@@ -93,8 +93,8 @@ async fn choose_backup<'c>(
     let settings = context.settings().await?;
     let now = context.now();
     if let Some(follower) = wait_for_follower(&settings.cluster, now).await {
-        let reader = BackupReader::for_cluster(context, settings.clone())?;
-        let base = follower.find_base(&reader.backup_list);
+        let reader = BackupReader::for_cluster(context, settings.clone());
+        let base = follower.find_base(reader.backup_list()?);
         if let Some(base) = base.filter(|base| follower.confirmed_for(base).is_some_and(|until| until >= now)).cloned()
         {
             context.ui.info(&format!("The follower has stored this history.\nBackup: {}\n\n", base.manifest.name));
@@ -103,7 +103,7 @@ async fn choose_backup<'c>(
     }
 
     let name = history_snapshot::save(context, &settings, &context.connect(&settings).await?).await?;
-    let reader = BackupReader::for_cluster(context, settings)?;
+    let reader = BackupReader::for_cluster(context, settings);
     let backup = reader.find(Some(&name))?;
     Ok((reader, backup))
 }

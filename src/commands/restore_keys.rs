@@ -161,7 +161,7 @@ async fn choose_source(
     args: &RestoreKeysArgs,
 ) -> Result<(String, Option<u64>), Failure> {
     if let Some(at) = &args.at {
-        let mut reader = BackupReader::for_cluster(context, settings.clone())?;
+        let mut reader = BackupReader::for_cluster(context, settings.clone());
         let base = reader.find_base(args.from.as_deref(), at).await?;
         context.ensure_key_for_backup(settings, transport, Some(&base)).await?;
         let revision = find_revision(&context.ui, &reader.backup_store(&base.manifest.name), &base, at)?;
@@ -189,7 +189,7 @@ fn backup(
     name: &str,
     args: &RestoreKeysArgs,
 ) -> Result<(String, Option<StoredBackup>), Failure> {
-    let backup_list = backups::read_backup_list(cluster)?;
+    let backup_list = backups::read_backups_for(cluster, Some(name))?;
     let found = match resolve_file_path(&backup_list, name) {
         Some(path) => {
             let path = std::path::absolute(&path).map_or(path, |absolute| absolute.display().to_string());
@@ -198,8 +198,10 @@ fn backup(
         None => backup_list.find(name).cloned(),
     };
     found.as_ref().map_or(Ok(()), require_v3_data)?;
-    if let Some((backup, wanted)) = found.as_ref().zip(args.revision) {
-        revision::check_available(&backup_list, backup, wanted, "--from")?;
+    if let Some((backup, wanted)) = found.as_ref().zip(args.revision)
+        && !backup.revisions().contains(&wanted)
+    {
+        revision::check_available(&backups::read_backup_list(cluster)?, backup, wanted, "--from")?;
     }
     Ok((found.as_ref().map_or(name, |backup| &backup.manifest.name).to_owned(), found))
 }

@@ -5,6 +5,7 @@ mod changed_settings;
 mod follow;
 mod unrecorded;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -14,7 +15,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
 use crate::engine::event::Renderer;
 use crate::engine::run::left_behind;
-use crate::engine::run::store::{Store, StoreError, StoredRun};
+use crate::engine::run::store::{StoreError, StoredRun};
 use crate::session::runs::LocalRuns;
 use crate::session::runs::adopt;
 use crate::session::{Context, Exit, Failure, runs};
@@ -90,7 +91,11 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
 
 async fn list(context: &Context) -> Result<Exit, Failure> {
     let store = context.runs();
-    let rows = runs_view::list_rows(&store).map_err(|error| wrong(&error))?;
+    let rows = runs_view::list_rows(&store, context.global.cluster.as_deref()).map_err(|error| wrong(&error))?;
+    // A mistyped name must not look like a cluster without runs.
+    if context.global.cluster.is_some() && rows.iter().all(|row| row.cluster.is_none()) {
+        context.local_settings().await?;
+    }
 
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
@@ -111,9 +116,11 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         }
     }
 
-    let local = LocalRuns::read(context);
-    let summaries = || known.summaries().chain(local.summaries());
+    let mut local: BTreeMap<String, LocalRuns> = BTreeMap::new();
     for row in rows.iter_mut().filter(|row| row.resumable) {
+        let cluster = row.cluster.clone().unwrap_or_default();
+        let local = local.entry(cluster).or_insert_with_key(|cluster| LocalRuns::read(context, cluster));
+        let summaries = || known.summaries().chain(local.summaries());
         let summary = summaries().find(|summary| summary.run.as_str() == row.id);
         row.resumable = !summary.is_some_and(|summary| summary.predates_recovery(summaries()));
     }
@@ -208,7 +215,7 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
     if !runs_view::determine_standing(&stored.state).is_resumable() {
         return;
     }
-    if stored.summary().predates_recovery(LocalRuns::read(context).summaries()) {
+    if stored.summary().predates_recovery(LocalRuns::read(context, &stored.plan.cluster.name).summaries()) {
         ui.hint(suggest_abandoning(stored.id.as_str()));
     } else {
         ui.hint(suggest_resuming(stored.id.as_str()));
@@ -226,7 +233,7 @@ fn suggest_resuming(run: &str) -> Hint {
 
 /// The run of this account, or else the one whose journal a host has.
 async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRun, Failure> {
-    let missing = match find(&context.runs(), name) {
+    let missing = match find(context, name) {
         Ok(stored) => return Ok(runs::fetch_latest_record(context, stored).await),
         Err(missing) => missing,
     };
@@ -239,11 +246,12 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRu
     adopt::read_remote_run(run, host, &settings.cluster, &transport).await?.ok_or(missing)
 }
 
-fn find(store: &Store, run: Option<&str>) -> Result<StoredRun, Failure> {
+fn find(context: &Context, run: Option<&str>) -> Result<StoredRun, Failure> {
+    let store = context.runs();
     let id = match run {
         Some(prefix) => store.find(prefix).map_err(|error| wrong(&error))?,
         None => {
-            let newest = store.list().map_err(|error| wrong(&error))?.into_iter().next();
+            let newest = store.find_newest(context.global.cluster.as_deref()).map_err(|error| wrong(&error))?;
             newest.ok_or_else(|| Failure::usage("no runs found"))?
         }
     };

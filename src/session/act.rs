@@ -487,7 +487,7 @@ pub(crate) async fn confirm_and_execute(
         None => (0, None),
     };
     let journal = store
-        .open(&plan.run, known_len, replacement)
+        .open(&plan.run, &plan.cluster.name, known_len, replacement)
         .map_err(|error| local_disk::explain_unopened_journal(&error, &plan.cluster))?;
 
     let interrupt = super::bastion::signals::listen(&context.ui);

@@ -15,7 +15,7 @@ use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::suggest::closest_match;
 use crate::cluster::host::ClusterConfig;
-use crate::procedures::backup::store::list;
+use crate::procedures::backup::store::{find, list};
 use crate::session::{Exit, Failure};
 use crate::ui::Ui;
 
@@ -23,6 +23,19 @@ use crate::ui::Ui;
 pub(crate) fn read_backup_list(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
     let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
     found.map_err(|error| Failure::from_error(Exit::Refused, &error))
+}
+
+/// The backup with exactly this name. It reads no other backup, and leaves errors to a caller that then lists them all.
+pub(crate) fn read_backup(cluster: &ClusterConfig, name: &str) -> Option<StoredBackup> {
+    find(&cluster.backup_store_dir()?, name).ok()?
+}
+
+/// Only the named backup if it exists, or else all, among which the name may be a prefix or a typo.
+pub(crate) fn read_backups_for(cluster: &ClusterConfig, name: Option<&str>) -> Result<BackupList, Failure> {
+    match name.and_then(|name| read_backup(cluster, name)) {
+        Some(backup) => Ok(BackupList { backups: vec![backup], broken: Vec::new() }),
+        None => read_backup_list(cluster),
+    }
 }
 
 /// The backup with this name, or with this unique prefix.
@@ -61,10 +74,14 @@ pub(crate) fn select_backup<'s>(
         Some(name) => find_named_backup(cluster, backup_list, name)?,
         None => backup_list.last_taken().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?,
     };
+    warn_of_suspicion(ui, backup);
+    Ok(backup)
+}
+
+fn warn_of_suspicion(ui: &Ui, backup: &StoredBackup) {
     if let Some(warning) = backup.manifest.describe_suspicion() {
         ui.warn(&warning);
     }
-    Ok(backup)
 }
 
 pub(crate) fn no_backups_error(cluster: &str) -> Failure {

@@ -131,7 +131,7 @@ pub(crate) async fn update_after_run(
 
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &leftovers);
+    let runs = runs::LocalRuns::read_known(context, cluster).with_leftovers(cluster, &observed, &leftovers);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {

@@ -53,7 +53,7 @@ const LEFTOVERS_TIMEOUT: Span = Span::seconds(4);
 /// recorded on all reachable hosts.
 const MIN_GRACE_PERIOD: Duration = Duration::from_millis(300);
 
-/// The runs in this account's records, of all clusters.
+/// The runs of one cluster in this account's records.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalRuns {
     summaries: Vec<RunSummary>,
@@ -62,8 +62,8 @@ pub(crate) struct LocalRuns {
 }
 
 impl LocalRuns {
-    pub(crate) fn read(context: &Context) -> Self {
-        let listed = match context.runs().summaries() {
+    pub(crate) fn read(context: &Context, cluster: &str) -> Self {
+        let listed = match context.runs().summaries(Some(cluster)) {
             Ok(listed) => listed,
             Err(error) => return Self { summaries: Vec::new(), gap: Some(Gap::Failed(error.to_string())) },
         };
@@ -73,12 +73,16 @@ impl LocalRuns {
         Self { summaries: listed.into_iter().filter_map(|(_, summary)| summary.ok()).collect(), gap }
     }
 
+    pub(crate) fn read_known(context: &Context, cluster: &ClusterConfig) -> KnownRuns {
+        KnownRuns::from_local(cluster, Self::read(context, &cluster.name).summaries)
+    }
+
     pub(crate) fn summaries(&self) -> &[RunSummary] {
         &self.summaries
     }
 
     pub(crate) fn for_cluster(&self, cluster: &ClusterConfig) -> KnownRuns {
-        KnownRuns::from_local(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
+        KnownRuns::from_local(cluster, self.summaries.iter().cloned())
     }
 }
 
@@ -128,7 +132,7 @@ pub(crate) async fn load_known_runs(
     transport: &dyn Transport,
 ) -> KnownRuns {
     let responses = query_leftovers(cluster, dead, transport).await;
-    LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, observed, &responses)
+    LocalRuns::read_known(context, cluster).with_leftovers(cluster, observed, &responses)
 }
 
 /// The runs of the selected cluster, for a command that has no connection. Empty without an inventory.
@@ -156,7 +160,7 @@ pub(crate) async fn load_selected_cluster_runs(context: &Context) -> KnownRuns {
             None => warn(&format!("no host of {} responds", cluster.name)),
         }
     }
-    LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &responses)
+    LocalRuns::read_known(context, cluster).with_leftovers(cluster, &Observed::default(), &responses)
 }
 
 /// Finds another account's run by its ID, or by a prefix or suffix of the ID.

@@ -134,12 +134,12 @@ pub fn build_row_from_summary(summary: &RunSummary) -> RunRow {
     }
 }
 
-/// All runs of this machine, newest first.
+/// The runs of one cluster or of all on this machine, newest first.
 ///
 /// # Errors
 /// The directory of runs cannot be read.
-pub fn list_rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
-    let rows = store.summaries()?.into_iter().map(|(run, summary)| match summary {
+pub fn list_rows(store: &Store, cluster: Option<&str>) -> Result<Vec<RunRow>, StoreError> {
+    let rows = store.summaries(cluster)?.into_iter().map(|(run, summary)| match summary {
         Ok(summary) => build_row_from_summary(&summary),
         Err(error) => build_unreadable_row(run.as_str(), &error.to_string()),
     });

@@ -26,6 +26,7 @@ mod data_dirs;
 mod disable_auth;
 mod flags;
 mod follow;
+mod growth;
 mod health;
 mod history;
 mod history_undo;

@@ -75,7 +75,7 @@ fn list_reads_each_finished_journal_only_once() {
     // A changed journal is read again; an unreadable index is rebuilt.
     copied(&world, &first, "2026-01-01-0000-a007", 6);
     assert_ne!(state("2026-01-01-0000-a007"), "done");
-    world.0.write("../state/etcdops/runs/index.json", "{");
+    world.0.write("../state/etcdops/runs/index/playground.json", "{");
     assert_eq!(state("2026-01-01-0000-a008"), "done");
 }
 

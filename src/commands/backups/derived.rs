@@ -16,7 +16,7 @@ use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
     pub(super) async fn extract(&self, from: &str, name: Option<&str>) -> Result<Exit, Failure> {
-        let from = BackupReader::for_cluster(self.context, self.settings.clone())?.find(Some(from))?.manifest;
+        let from = BackupReader::for_cluster(self.context, self.settings.clone()).find(Some(from))?.manifest;
         let stem = if is_path(&from.name) { derive_backup_name(Path::new(&from.name)) } else { from.name.clone() };
         let name = name.map_or_else(|| sanitize_file_name(&format!("{stem}-db")), str::to_owned);
 

@@ -55,9 +55,9 @@ pub(super) async fn extract(context: &Context, name: Option<&str>, dir: &Path) -
 impl BackupCommands<'_> {
     /// A path or a local backup is found without the network.
     async fn find_anywhere(&self, name: &str) -> Result<StoredBackup, Failure> {
-        let reader = BackupReader::for_cluster(self.context, self.settings.clone())?;
-        let is_local = reader.backup_list.find(name).is_some_and(|backup| backup.manifest.damage.is_none());
-        if is_local || resolve_file_path(&reader.backup_list, name).is_some() {
+        let reader = BackupReader::for_cluster(self.context, self.settings.clone());
+        let is_local = reader.read_stored(name).is_some_and(|backup| backup.manifest.damage.is_none());
+        if is_local || reader.resolve_file_path(name)?.is_some() {
             return reader.find(Some(name));
         }
 

@@ -9,8 +9,8 @@ use crate::base::hint::{Hint, etcdops};
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
 use crate::session::backups::import::suggest_import_fix;
-use crate::session::backups::reader::{BackupReader, resolve_file_path, unusable_file_error};
-use crate::session::backups::{no_backups_error, read_backup_list};
+use crate::session::backups::no_backups_error;
+use crate::session::backups::reader::{BackupReader, unusable_file_error};
 use crate::session::bastion::signals;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::{backups_view, text};
@@ -25,13 +25,12 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     }
     let reader = BackupReader::new(context, &wanted).await?;
 
-    let backup_list = &reader.backup_list;
-    let full_name = |name: Option<&str>| match name.and_then(|name| resolve_file_path(backup_list, name)) {
+    let full_name = |name: Option<&str>| match name.map(|name| reader.resolve_file_path(name)).transpose()?.flatten() {
         Some(path) => Ok(path),
         None => reader.find(name).map(|backup| backup.manifest.name),
     };
     let chosen: Vec<String> = if all {
-        backup_list.backups.iter().map(|backup| backup.manifest.name.clone()).collect()
+        reader.backup_list()?.backups.iter().map(|backup| backup.manifest.name.clone()).collect()
     } else {
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
@@ -41,7 +40,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     };
     let mut results: Vec<Verified> = Vec::new();
     if all {
-        results.extend(backup_list.broken.iter().map(unreadable));
+        results.extend(reader.backup_list()?.broken.iter().map(unreadable));
     }
     if chosen.is_empty() && results.is_empty() {
         return Err(no_backups_error(reader.cluster_name()));
@@ -71,10 +70,10 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
 fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failure> {
     let ui = &reader.context.ui;
     let settings = reader.settings.as_ref().filter(|_| results.iter().any(|(name, _)| !is_path(name)));
-    let after = settings.map(|settings| read_backup_list(&settings.cluster)).transpose()?.unwrap_or_default();
 
     if ui.is_json() {
-        let checked = results.iter().filter_map(|(name, ended)| ended.as_ref().ok().or_else(|| after.find(name)));
+        let checked =
+            results.iter().filter_map(|(name, ended)| ended.clone().ok().or_else(|| reader.read_stored(name)));
         ui.json(&json!({
             "schema": backups_view::LIST,
             "cluster": settings.map(|settings| &settings.cluster.name),
@@ -92,7 +91,8 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
     let failed = results.iter().filter_map(|(name, ended)| Some((name, ended.as_ref().err()?)));
     // The result need not be stored: the disk of the backup store may be full.
     let is_damaged = |(name, error): &(&String, &CallError)| {
-        let on_record = !is_path(name) && after.find(name).is_none_or(|backup| backup.manifest.damage.is_some());
+        let on_record =
+            !is_path(name) && reader.read_stored(name).is_none_or(|backup| backup.manifest.damage.is_some());
         on_record || error.fault == Fault::InvalidResponse
     };
     let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);

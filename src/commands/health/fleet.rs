@@ -28,10 +28,9 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
     let fleet = Fleet::load(context)?;
-    let own_runs = Arc::new(LocalRuns::read(context));
     let check = async |name: &str, of_cluster: Context| {
         let mut rounds = Rounds::new(args);
-        rounds.own_runs = Some(own_runs.clone());
+        rounds.own_runs = read_runs_in_background(&of_cluster, name).await;
         match check_cluster(of_cluster.clone(), rounds).await {
             Ok(checked) => checked,
             Err(failure) => {
@@ -65,6 +64,13 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
 
     let exits = rows.iter().map(|row| exit(format, &row.health));
     Ok(exits.fold(Exit::Done, Exit::most_severe))
+}
+
+/// Reading many runs on this thread would delay the responses of other clusters, which would then seem slow.
+async fn read_runs_in_background(context: &Context, cluster: &str) -> Option<Arc<LocalRuns>> {
+    let context = context.clone();
+    let cluster = cluster.to_owned();
+    tokio::task::spawn_blocking(move || Arc::new(LocalRuns::read(&context, &cluster))).await.ok()
 }
 
 async fn check_cluster(mut context: Context, mut rounds: Rounds) -> Result<(ClusterRow, Option<Identity>), Failure> {

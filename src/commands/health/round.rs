@@ -49,7 +49,7 @@ pub(super) struct Rounds {
     try_write: bool,
     /// The codes of `--ignore`.
     ignored: Vec<Code>,
-    /// The runs of this account, if they are read once for many clusters.
+    /// The runs of this account, if the caller has read them.
     pub(super) own_runs: Option<Arc<LocalRuns>>,
     pub(super) backup_store: BackupStoreReading,
     /// The notes of the last round about elections and restarts.
@@ -89,7 +89,7 @@ pub(super) async fn examine(
 
     let before = read_last_record(&cluster.name);
     let no_record = why_no_record(&cluster.name);
-    let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
+    let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context, &cluster.name)));
     // Hosts report their runs during the examination. Pods are not inspected there.
     let in_lease =
         if cluster.statefulset.is_some() { runs::query_leftovers(cluster, &[], transport).await } else { Vec::new() };

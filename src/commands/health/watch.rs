@@ -22,9 +22,6 @@ use crate::transport::Transport;
 use crate::ui::health_view::watch::{Check, Frame, Overdue, render};
 use crate::ui::{Format, keys};
 
-/// The number of recent runs among which one in progress is searched for.
-const RECENT_RUNS: usize = 5;
-
 /// Checks until the operator quits or stdout is closed. Returns the exit code of the last complete check.
 pub(super) async fn run(
     context: &Context,
@@ -117,7 +114,7 @@ impl Screen<'_> {
     }
 
     fn run_in_progress(&self) -> Option<String> {
-        let mut runs = failed_starts::list_recent_runs(self.context, &self.settings.cluster.name, RECENT_RUNS);
+        let mut runs = failed_starts::list_recent_open_runs(self.context, &self.settings.cluster.name);
         let run =
             runs.find(|run| run.plan.locks_hosts() && OtherRun::from_stored(run).progress == RunProgress::Running)?;
         Some(format!("{} ({})", run.plan.title, run.id))

@@ -98,13 +98,10 @@ async fn delete_earlier_runs(context: &Context, root: &Path) {
     let runs = context.runs();
     let is_in_root = |host: &Host| host.service.process_dir.as_ref().is_some_and(|dir| dir.starts_with(root));
 
-    for (run, summary) in runs.summaries().unwrap_or_default() {
-        if !summary.is_ok_and(|summary| summary.cluster == layout::CLUSTER) {
-            continue;
-        }
+    for (run, _) in runs.summaries(Some(layout::CLUSTER)).unwrap_or_default() {
         let Ok(stored) = runs.load(&run) else { continue };
         let cluster = &stored.plan.cluster;
-        if !cluster.hosts.iter().any(is_in_root) || !runs.delete(&run) {
+        if !cluster.hosts.iter().any(is_in_root) || runs.delete(layout::CLUSTER, std::slice::from_ref(&run)) == 0 {
             continue;
         }
 

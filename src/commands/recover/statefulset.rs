@@ -100,7 +100,7 @@ async fn find_backup(
     // The steps may run in another directory.
     let path = resolve_file_path(store, &name).and_then(|path| std::path::absolute(path).ok());
     let name = path.map_or(name, |path| path.display().to_string());
-    let backup = BackupReader::for_cluster(context, settings.clone())?.find(Some(&name))?;
+    let backup = BackupReader::for_cluster(context, settings.clone()).find(Some(&name))?;
     require_v3_data(&backup)?;
     Ok(Some(backup))
 }

@@ -113,7 +113,7 @@ impl Survey {
         }
         found.ignore_empty_cluster(cluster, read_last_record(&cluster.name).as_ref());
         let runs =
-            LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
+            LocalRuns::read_known(context, cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
         remembered::apply_known_runs(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
 
@@ -275,8 +275,7 @@ pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, 
     )
     .await;
 
-    let runs =
-        LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
+    let runs = LocalRuns::read_known(context, cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
     identify_hosts(restorer, &mut found, &runs)?;
     refuse_wrong_services(restorer, &found)?;
     Ok(found)

@@ -11,9 +11,9 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::op::Fault;
-use crate::procedures::backup::store::{BackupStore, is_path, list, workspace};
-use crate::session::backups::other_stores;
+use crate::procedures::backup::store::{BackupStore, is_path, workspace};
 use crate::session::backups::reader::{BackupReader, resolve_file_path};
+use crate::session::backups::{other_stores, read_backups_for};
 use crate::session::last_known::remembered::load_lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -46,13 +46,13 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let backup_store = cluster
         .backup_store_dir()
         .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint(etcdops("backup")))?;
-    let backup_list = list(&backup_store).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    let backup_list = read_backups_for(cluster, args.backup.as_deref())?;
     if args.backup.is_none() {
         other_stores::warn_of_newer_backup(context, settings).await;
     }
 
     let path = args.backup.as_ref().and_then(|name| resolve_file_path(&backup_list, name));
-    let file = path.map(|path| BackupReader::for_cluster(context, settings.clone())?.find(Some(&path))).transpose()?;
+    let file = path.map(|path| BackupReader::for_cluster(context, settings.clone()).find(Some(&path))).transpose()?;
     let backup = match &args.backup {
         Some(name) => file
             .as_ref()

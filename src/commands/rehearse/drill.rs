@@ -184,7 +184,7 @@ fn environment(own: &Environment, binaries: &Binaries, place: &Workspace) -> Vec
 fn record(place: &Workspace) -> Option<StoredRun> {
     let dir: PathBuf = place.dir_for("state").join("etcdops/runs");
     let store = Store::new(dir);
-    let newest = store.list().ok()?.into_iter().next()?;
+    let newest = store.find_newest(None).ok()??;
     store.load(&newest).ok()
 }
 

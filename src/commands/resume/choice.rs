@@ -63,13 +63,21 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         return load(prefix);
     }
 
-    let rows = runs_view::list_rows(&store).map_err(|error| wrong(&error))?;
+    // Without an inventory no cluster is chosen.
+    let chosen = context.local_settings().await.ok().map(|settings| settings.cluster.name);
+    let is_open = |row: &RunRow| row.resumable || row.state == RunStanding::Running;
+    let mut rows = runs_view::list_rows(&store, chosen.as_deref()).map_err(|error| wrong(&error))?;
+    if chosen.is_some() && !rows.iter().any(is_open) {
+        // The operator may have chosen the wrong cluster, so the error names the runs of the others.
+        rows = runs_view::list_rows(&store, None).map_err(|error| wrong(&error))?;
+    }
+
     for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
         let reason = row.problem.as_deref().unwrap_or_default();
         context.ui.warn(&format!("skipping run {}: {reason}", row.id));
     }
 
-    let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
+    let mut open: Vec<&RunRow> = rows.iter().filter(|row| is_open(row)).collect();
     let has_replaced = |row: &RunRow| {
         load(&row.id)
             .is_ok_and(|run| run.plan.is_recovery() && left_behind::may_have_changed_cluster_id(&run.plan, &run.state))
@@ -84,8 +92,6 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         false
     });
 
-    // Without an inventory no cluster is chosen.
-    let chosen = context.local_settings().await.ok().map(|settings| settings.cluster.name);
     load(&newest(&open, chosen.as_deref())?.id)
 }
 

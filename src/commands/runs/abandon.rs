@@ -47,7 +47,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     let from = from.as_deref();
 
     let run = match from {
-        None => match find(&context.runs(), Some(run)) {
+        None => match find(context, Some(run)) {
             Ok(stored) => AdoptedRun::from_local(stored),
             Err(failure) => {
                 let hint = Hint::when(

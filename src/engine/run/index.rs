@@ -1,16 +1,14 @@
-//! A cache of the summaries of finished runs, so that their journals need not be read again. It can be deleted at any time.
+//! A cache of the summaries of a cluster's finished runs, so that their journals need not be read again. It can be deleted at any time.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::files;
 use crate::base::id::RunId;
 use crate::cluster::runs::summary::RunSummary;
-
-const FILE: &str = "index.json";
 
 /// The size and modification time of a file, used to detect changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,9 +41,9 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Returns an empty index if the directory has none, or if another build wrote it.
-    pub(super) fn open(dir: &Path) -> Self {
-        let text = std::fs::read(index_path(dir)).unwrap_or_default();
+    /// Returns an empty index if the file is missing, or if another build wrote it.
+    pub(super) fn open(path: &Path) -> Self {
+        let text = std::fs::read(path).unwrap_or_default();
         let found: Option<Self> = serde_json::from_slice(&text).ok();
         let made_by = compute_build_id();
         found.filter(|found| found.made_by == made_by).unwrap_or(Self { made_by, ..Self::default() })
@@ -62,19 +60,15 @@ impl Index {
     }
 
     /// Saves the index without deleted runs. If that fails, only the next list is slower.
-    pub(super) fn save(mut self, dir: &Path, exists: impl Fn(&RunId) -> bool) {
+    pub(super) fn save(mut self, path: &Path, exists: impl Fn(&RunId) -> bool) {
         let before = self.runs.len();
         self.runs.retain(|run, _| exists(run));
         if (self.changed || self.runs.len() != before)
             && let Ok(text) = serde_json::to_vec(&self)
         {
-            let _ignored = files::write_cache(&index_path(dir), &text);
+            let _ignored = files::write_cache(path, &text);
         }
     }
-}
-
-fn index_path(dir: &Path) -> PathBuf {
-    dir.join(FILE)
 }
 
 /// Includes the size and modification time of the executable, because development builds share a version number.

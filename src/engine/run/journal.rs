@@ -165,28 +165,42 @@ pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {
     fs::read(path).map_err(failed)
 }
 
-/// The format version in the first line. It is read separately, because a newer format may have changed all other fields.
-fn read_format_version(line: &str) -> Result<u32, String> {
+/// The few fields of the first record that all formats have. Reading them skips most of the plan.
+#[derive(Deserialize)]
+struct Head {
+    schema: Option<String>,
+    plan: PlanHead,
+}
+
+#[derive(Deserialize)]
+struct PlanHead {
+    made_by: Option<String>,
+    /// A newer format may have another type here.
+    #[serde(default)]
+    cluster: serde_json::Value,
+}
+
+fn read_head(first_line: &str) -> Option<Head> {
     #[derive(Deserialize)]
     struct FirstRecord {
         kind: RecordKind,
     }
     #[derive(Deserialize)]
     struct RecordKind {
-        created: Option<Created>,
-    }
-    #[derive(Deserialize)]
-    struct Created {
-        schema: Option<String>,
-        plan: MadeBy,
-    }
-    #[derive(Deserialize)]
-    struct MadeBy {
-        made_by: Option<String>,
+        created: Option<Head>,
     }
 
+    serde_json::from_str::<FirstRecord>(first_line).ok()?.kind.created
+}
+
+pub(super) fn read_cluster_name(first_line: &str) -> Option<String> {
+    read_head(first_line)?.plan.cluster["name"].as_str().map(str::to_owned)
+}
+
+/// The format version in the first line. It is read separately, because a newer format may have changed all other fields.
+fn read_format_version(line: &str) -> Result<u32, String> {
     // If even this part is missing, reading the whole record will fail with a better message.
-    let Some(created) = serde_json::from_str::<FirstRecord>(line).ok().and_then(|first| first.kind.created) else {
+    let Some(created) = read_head(line) else {
         return Ok(1);
     };
     format::parse_format_version(created.schema.as_deref(), FORMAT, created.plan.made_by.as_deref())

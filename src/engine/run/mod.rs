@@ -1,6 +1,7 @@
 //! Executes plans. A run is one execution of a plan, including its retries and resumes.
 
 pub mod begin;
+mod cluster_lists;
 pub mod confirmation;
 pub mod driver;
 pub mod executor;

@@ -13,6 +13,7 @@ use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
 
+use super::cluster_lists::{self, ClusterLists};
 use super::index::{FileStamp, FinishedRun, Index};
 use super::journal::{self, FileJournal, JournalError, WriteFault};
 use super::state::State;
@@ -95,10 +96,17 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Busy`] and [`StoreError::JournalChanged`]: nothing was written.
-    pub fn open(&self, run: &RunId, expected_len: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
+    pub fn open(
+        &self,
+        run: &RunId,
+        cluster: &str,
+        expected_len: u64,
+        copy: Option<&str>,
+    ) -> Result<FileJournal, StoreError> {
         let dir = self.run_dir(run);
         let path = self.journal_path(run);
-        files::create_private_dir(&dir)?;
+        files::create_private_dir(&self.dir)?;
+        self.lists().add(cluster, run, || files::create_private_dir(&dir))?;
 
         let lock = std::fs::File::open(&dir).map_err(|source| JournalError::Read { path: dir, source })?;
         // On a file system without locks only the markers on the hosts protect the run.
@@ -121,40 +129,27 @@ impl Store {
         Ok(FileJournal::open(&path, self.clone(), lock)?)
     }
 
-    /// All runs, newest first, without those that have no record yet.
-    pub fn list(&self) -> Result<Vec<RunId>, StoreError> {
-        self.list_with_index(&Index::open(&self.dir))
+    fn lists(&self) -> ClusterLists<'_> {
+        ClusterLists::new(self)
     }
 
-    fn list_with_index(&self, index: &Index) -> Result<Vec<RunId>, StoreError> {
-        let failed = |source| StoreError::List { path: self.dir.clone(), source };
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The IDs of all runs in no order, including runs that have no record yet. It opens no journal.
+    pub fn list_ids(&self) -> Result<Vec<RunId>, StoreError> {
         let entries = match std::fs::read_dir(&self.dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(failed(error)),
+            Err(source) => return Err(StoreError::List { path: self.dir.clone(), source }),
         };
-
-        let mut runs = Vec::new();
-        for entry in entries.filter_map(Result::ok) {
-            if let Some(name) = entry.file_name().to_str()
-                && let Ok(run) = name.parse::<RunId>()
-                && let Some(began) = self.find_start_time(&run, index)
-            {
-                runs.push((began, run));
-            }
-        }
-
-        // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
-        runs.stable_sort_by(|one, other| other.cmp(one));
-        Ok(runs.into_iter().map(|(_, run)| run).collect())
+        Ok(entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect())
     }
 
-    fn find_start_time(&self, run: &RunId, index: &Index) -> Option<jiff::Timestamp> {
-        let stamp = FileStamp::read(&self.journal_path(run))?;
-        match index.get(run, stamp) {
-            Some(known) => Some(known.summary.began),
-            None => self.read_start_time(run),
-        }
+    /// The same for one cluster, including runs whose cluster is unknown.
+    pub fn list_ids_of(&self, cluster: &str) -> Result<Vec<RunId>, StoreError> {
+        Ok(self.lists().read(cluster)?.into_iter().collect())
     }
 
     /// The time of the first record. `None`: it is missing or incomplete, so the run has done nothing.
@@ -172,34 +167,63 @@ impl Store {
         Some(at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
     }
 
-    /// The summary of each run, newest first, or why its journal cannot be read. Summaries of runs that have ended are cached.
-    pub fn summaries(&self) -> Result<Vec<RunListing>, StoreError> {
-        let mut index = Index::open(&self.dir);
+    /// The runs of one cluster or of all, newest first, without those that have no record yet. A run whose cluster is
+    /// unknown because its journal is unreadable belongs to each cluster.
+    pub fn summaries(&self, cluster: Option<&str>) -> Result<Vec<RunListing>, StoreError> {
+        let lists = match cluster {
+            Some(cluster) => [(cluster_lists::name_list(cluster), self.lists().read(cluster)?)].into(),
+            None => self.lists().read_all()?,
+        };
+
+        let mut dated: Vec<_> = lists.iter().flat_map(|(list, runs)| self.summarize(list, runs)).collect();
+        dated.retain(|(_, (_, summary))| match (summary, cluster) {
+            (Ok(summary), Some(cluster)) => summary.cluster == cluster,
+            _ => true,
+        });
+        // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
+        dated.stable_sort_by(|(began, (run, _)), (other_began, (other, _))| (other_began, other).cmp(&(began, run)));
+        Ok(dated.into_iter().map(|(_, listing)| listing).collect())
+    }
+
+    /// Each run with its start time. Summaries of runs that have ended are cached.
+    fn summarize(&self, list: &str, runs: &BTreeSet<RunId>) -> Vec<(jiff::Timestamp, RunListing)> {
+        let path = self.lists().summaries_path(list);
+        let mut index = Index::open(&path);
         let mut listed = Vec::new();
-        for run in self.list_with_index(&index)? {
-            let stamp = FileStamp::read(&self.journal_path(&run));
-            if let Some(known) = stamp.and_then(|stamp| index.get(&run, stamp)) {
-                let summary = known.summary.clone();
-                listed.push((run, Ok(summary)));
+
+        for run in runs {
+            let Some(stamp) = FileStamp::read(&self.journal_path(run)) else { continue };
+            if let Some(known) = index.get(run, stamp) {
+                listed.push((known.summary.began, (run.clone(), Ok(known.summary.clone()))));
                 continue;
             }
 
-            let stored = self.load(&run);
-            if let (Ok(stored), Some(stamp)) = (&stored, stamp)
+            let Some(began) = self.read_start_time(run) else { continue };
+            let stored = self.load(run);
+            if let Ok(stored) = &stored
                 && stored.state.has_ended()
             {
-                index.put(&run, FinishedRun { stamp, summary: stored.summary() });
+                index.put(run, FinishedRun { stamp, summary: stored.summary() });
             }
-            listed.push((run, stored.map(|stored| stored.summary())));
+            listed.push((began, (run.clone(), stored.map(|stored| stored.summary()))));
         }
 
-        let existing: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
-        index.save(&self.dir, |run| existing.contains(run));
-        Ok(listed)
+        index.save(&path, |run| runs.contains(run));
+        listed
     }
 
-    /// Deletes a finished run. Returns false if a process has it open, or if its directory contains other files.
-    pub fn delete(&self, run: &RunId) -> bool {
+    /// The run of one cluster or of all that began last.
+    pub fn find_newest(&self, cluster: Option<&str>) -> Result<Option<RunId>, StoreError> {
+        Ok(self.summaries(cluster)?.into_iter().next().map(|(run, _)| run))
+    }
+
+    /// Deletes finished runs of a cluster, and returns their number. It skips a run that a process has open, or whose
+    /// directory contains other files.
+    pub fn delete(&self, cluster: &str, runs: &[RunId]) -> usize {
+        self.lists().remove(cluster, runs, |run| self.delete_directory(run))
+    }
+
+    fn delete_directory(&self, run: &RunId) -> bool {
         let dir = self.run_dir(run);
         let Ok(lock) = std::fs::File::open(&dir) else {
             return false;
@@ -214,7 +238,13 @@ impl Store {
 
     /// Finds a run by its ID or a unique prefix.
     pub fn find(&self, prefix: &str) -> Result<RunId, StoreError> {
-        Ok(id::resolve(prefix, &self.list()?)?.clone())
+        let mut runs = match prefix.parse() {
+            Ok(run) => vec![run],
+            Err(_) => self.list_ids()?,
+        };
+        runs.retain(|run| run.is_named_by(prefix) && self.read_start_time(run).is_some());
+        runs.sort_unstable();
+        Ok(id::resolve(prefix, &runs)?.clone())
     }
 
     pub fn load(&self, run: &RunId) -> Result<StoredRun, StoreError> {
@@ -269,14 +299,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::new(dir.path().to_owned());
         let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();
-        let first = store.open(&run, 0, None).unwrap();
-        assert!(matches!(store.open(&run, 0, None), Err(StoreError::Busy(_))));
+        let first = store.open(&run, "prod", 0, None).unwrap();
+        assert!(matches!(store.open(&run, "prod", 0, None), Err(StoreError::Busy(_))));
         drop(first);
-        drop(store.open(&run, 0, Some("a copy\n")).unwrap());
-        let late = store.open(&run, 0, Some("another\n"));
+        drop(store.open(&run, "prod", 0, Some("a copy\n")).unwrap());
+        let late = store.open(&run, "prod", 0, Some("another\n"));
         assert!(matches!(late, Err(StoreError::JournalChanged(_))), "{late:?}");
         assert_eq!(store.read_journal(&run).unwrap().as_deref(), Some("a copy\n"));
-        store.open(&run, 7, None).unwrap();
+        store.open(&run, "prod", 7, None).unwrap();
     }
 
     #[test]
@@ -303,7 +333,8 @@ mod tests {
         let never = store.run_dir(&"2026-11-20-1306-nnnn".parse().unwrap());
         files::create_private_dir(&never).unwrap();
         files::write_private(&never.join(JOURNAL), b"{\"at\":\"2026-11-20T").unwrap();
-        let listed: Vec<String> = store.list().unwrap().iter().map(|run| run.as_str()[11..].to_owned()).collect();
+        let listed: Vec<String> =
+            store.summaries(None).unwrap().iter().map(|(run, _)| run.as_str()[11..].to_owned()).collect();
         assert_eq!(listed, ["1305-bbbb", "1304-aaaa", "1200-pppp", "1304-mmmm", "1304-zzzz", "1303-qqqq"]);
     }
 }

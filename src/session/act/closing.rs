@@ -182,7 +182,7 @@ async fn find_hidden_risk(
     let current = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
     let before = crate::session::last_known::remembered::read_last_record(&plan.cluster.name)
         .filter(|before| !current.unresolved_losses(before).is_empty());
-    let runs = before.as_ref().map(|_| LocalRuns::read(context).for_cluster(&plan.cluster));
+    let runs = before.as_ref().map(|_| LocalRuns::read_known(context, &plan.cluster));
     let intended = IntendedLosses::new(settings);
     let request = Request {
         dead: &plan.dead,

@@ -31,14 +31,13 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
     }
 }
 
-/// The cluster's recent runs, newest first. Reads at most `limit` records.
-pub(crate) fn list_recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = StoredRun> {
+/// The cluster's recent runs that have not ended, newest first.
+pub(crate) fn list_recent_open_runs(context: &Context, cluster: &str) -> impl Iterator<Item = StoredRun> {
     let store = context.runs();
-    let runs = store.list().unwrap_or_default().into_iter().take(limit);
-    runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {
-        let last = run.events.last().map(|event| event.at);
-        run.plan.cluster.name == cluster && last.is_some_and(|last| is_recent(last, context.now()))
-    })
+    let summaries =
+        store.summaries(Some(cluster)).unwrap_or_default().into_iter().filter_map(|(_, summary)| summary.ok());
+    let open = summaries.filter(|run| run.progress.ended.is_none() && is_recent(run.last, context.now()));
+    open.filter_map(move |run| store.load(&run.run).ok())
 }
 
 /// The hosts that the hint starts first and unconditionally.

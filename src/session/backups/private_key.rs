@@ -18,7 +18,7 @@ use crate::connect::RealTransport;
 use crate::engine::run::store::StoredRun;
 use crate::etcd_files::host_files::HostFiles;
 use crate::op::Fault;
-use crate::procedures::backup::store::{BackupStore, list};
+use crate::procedures::backup::store::BackupStore;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::step::effects::BackupEffect;
@@ -108,10 +108,9 @@ impl Context {
             _ => None,
         });
         let names: BTreeSet<&str> = decrypted.collect();
-        let dir = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
-        let found = dir.and_then(|dir| list(&dir).ok()).unwrap_or_default();
         for name in names {
-            self.ensure_key_for_backup(settings, transport, found.find(name)).await?;
+            self.ensure_key_for_backup(settings, transport, super::read_backup(&settings.cluster, name).as_ref())
+                .await?;
         }
         Ok(())
     }

@@ -1,12 +1,13 @@
 //! Finds and opens the backups that a command reads: by name in the backup store, or by path without any inventory.
 
 use std::path::Path;
+use std::sync::OnceLock;
 
 use tokio::task::block_in_place;
 
 use super::import::{report_selected_backup, suggest_import_fix};
 use super::point::{Point, choose_base, find_revision, wait_for_follower, warn_of_mismatch};
-use super::{find_named_backup, read_backup_list, revision, select_backup};
+use super::{find_named_backup, read_backup, read_backup_list, revision, select_backup, warn_of_suspicion};
 use crate::backup_list::{BackupList, StoredBackup};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::moment::Moment;
@@ -23,7 +24,8 @@ pub(crate) struct BackupReader<'a> {
     pub(crate) context: &'a Context,
     /// Reading only files needs no cluster.
     pub(crate) settings: Option<Settings>,
-    pub(crate) backup_list: BackupList,
+    /// Read on first use, because a backup that is named in full needs no list.
+    backup_list: OnceLock<BackupList>,
     file_store: BackupStore,
 }
 
@@ -82,7 +84,7 @@ impl<'a> BackupReader<'a> {
             if names.contains(&None) {
                 other_stores::warn_of_newer_backup(context, &settings).await;
             }
-            return Self::for_cluster(context, settings);
+            return Ok(Self::for_cluster(context, settings));
         }
 
         // An inventory is optional. It may name the private key.
@@ -98,15 +100,14 @@ impl<'a> BackupReader<'a> {
             .as_ref()
             .filter(|_| may_name_stored_backup)
             .and_then(|settings| read_backup_list(&settings.cluster).ok());
-        Ok(Self::from_parts(context, settings, backup_list.unwrap_or_default()))
+        Ok(Self::from_parts(context, settings, backup_list.unwrap_or_default().into()))
     }
 
-    pub(crate) fn for_cluster(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
-        let backup_list = read_backup_list(&settings.cluster)?;
-        Ok(Self::from_parts(context, Some(settings), backup_list))
+    pub(crate) fn for_cluster(context: &'a Context, settings: Settings) -> Self {
+        Self::from_parts(context, Some(settings), OnceLock::new())
     }
 
-    fn from_parts(context: &'a Context, settings: Option<Settings>, backup_list: BackupList) -> Self {
+    fn from_parts(context: &'a Context, settings: Option<Settings>, backup_list: OnceLock<BackupList>) -> Self {
         let file_store = match settings.as_ref().map(|settings| &settings.cluster) {
             Some(cluster) => BackupStore::for_files(cluster.backups.encrypt.identity.clone(), cluster.tools.clone()),
             None => BackupStore::for_files(context.given_identity(), None),
@@ -117,6 +118,30 @@ impl<'a> BackupReader<'a> {
     /// The cluster's settings. They exist if any name was not that of a file.
     pub(crate) fn settings(&self) -> Result<&Settings, Failure> {
         self.settings.as_ref().ok_or_else(|| Failure::usage("no cluster is configured").hint(etcdops("init")))
+    }
+
+    pub(crate) fn backup_list(&self) -> Result<&BackupList, Failure> {
+        if let Some(backup_list) = self.backup_list.get() {
+            return Ok(backup_list);
+        }
+        let backup_list = read_backup_list(&self.settings()?.cluster)?;
+        Ok(self.backup_list.get_or_init(|| backup_list))
+    }
+
+    /// The stored backup with exactly this name, as it is now.
+    pub(crate) fn read_stored(&self, name: &str) -> Option<StoredBackup> {
+        read_backup(&self.settings.as_ref()?.cluster, name)
+    }
+
+    /// The name as a path, unless it names a backup in the store.
+    pub(crate) fn resolve_file_path(&self, name: &str) -> Result<Option<String>, Failure> {
+        if is_path(name) {
+            return Ok(Some(name.to_owned()));
+        }
+        if !Path::new(name).exists() {
+            return Ok(None);
+        }
+        Ok(resolve_file_path(self.backup_list()?, name))
     }
 
     pub(crate) fn cluster_name(&self) -> &str {
@@ -134,9 +159,14 @@ impl<'a> BackupReader<'a> {
     /// The named backup, or the newest.
     pub(crate) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
         let ui = &self.context.ui;
-        let Some(path) = name.and_then(|name| resolve_file_path(&self.backup_list, name)) else {
-            return select_backup(ui, self.cluster_name(), &self.backup_list, name).cloned();
+        if let Some(backup) = name.and_then(|name| self.read_stored(name)) {
+            warn_of_suspicion(ui, &backup);
+            return Ok(backup);
+        }
+        let Some(path) = name.map(|name| self.resolve_file_path(name)).transpose()?.flatten() else {
+            return select_backup(ui, self.cluster_name(), self.backup_list()?, name).cloned();
         };
+
         ui.set_status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.file_store.open_file(&path));
         ui.set_status(None);
@@ -171,19 +201,27 @@ impl<'a> BackupReader<'a> {
         let mut follower = None;
         if let Some(settings) = &self.settings {
             follower = wait_for_follower(&settings.cluster, at.timestamp()).await;
-            self.backup_list = read_backup_list(&settings.cluster)?;
+            self.backup_list = read_backup_list(&settings.cluster)?.into();
         }
 
         let named = name.map(|name| self.find(Some(name))).transpose()?;
-        choose_base(&self.backup_list, follower.as_ref(), named.as_ref(), at).cloned()
+        choose_base(self.backup_list()?, follower.as_ref(), named.as_ref(), at).cloned()
     }
 
     fn find_at_revision(&self, name: Option<&str>, wanted: u64, backup_flag: &str) -> Result<StoredBackup, Failure> {
-        let newest = self.backup_list.backups.iter().find(|backup| !backup.manifest.is_altered());
-        let chosen =
-            newest.map(|newest| revision::choose_backup(&self.backup_list, newest, wanted).manifest.name.as_str());
-        let backup = self.find(name.or(chosen))?;
-        revision::check_available(&self.backup_list, &backup, wanted, backup_flag).map(|()| backup)
+        let backup = match name {
+            Some(_) => self.find(name)?,
+            None => {
+                let all = self.backup_list()?;
+                let newest = all.backups.iter().find(|backup| !backup.manifest.is_altered());
+                self.find(newest.map(|newest| revision::choose_backup(all, newest, wanted).manifest.name.as_str()))?
+            }
+        };
+
+        if !backup.revisions().contains(&wanted) {
+            revision::check_available(self.backup_list()?, &backup, wanted, backup_flag)?;
+        }
+        Ok(backup)
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.

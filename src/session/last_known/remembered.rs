@@ -30,7 +30,7 @@ pub(crate) fn save_observed(context: &Context, settings: &Settings, observed: &O
     let current = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
     let has_losses =
         read_last_record(&settings.cluster.name).is_some_and(|before| !current.unresolved_losses(&before).is_empty());
-    let runs = if has_losses { LocalRuns::read(context).for_cluster(&settings.cluster) } else { KnownRuns::default() };
+    let runs = if has_losses { LocalRuns::read_known(context, &settings.cluster) } else { KnownRuns::default() };
     let _ = save_and_find_losses(context, settings, &current, &runs);
 }
 
@@ -126,8 +126,7 @@ pub(in crate::session) async fn save_after_run(
     let restored = if rewrites_history { record_restore(context, plan, observed) } else { None };
     let current = CurrentState { cluster, observed, keys: None, now: context.now() };
     let before = read_last_record(&cluster.name);
-    let record =
-        LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
+    let record = LocalRuns::read_known(context, cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
 
     if rewrites_history && record.findings.is_empty() && observed.read_revision.is_some() {

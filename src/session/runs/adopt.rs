@@ -33,9 +33,10 @@ impl AdoptedRun {
     /// Stores the journal locally and locks it. Fails if the local journal has grown since it was read, which can
     /// happen during a prompt.
     pub(crate) fn open_journal(&self) -> Result<FileJournal, Failure> {
-        Store::new(dirs::runs()).open(&self.stored.id, self.local_len, self.host_journal.as_deref()).map_err(|error| {
-            crate::session::bastion::local_disk::explain_unopened_journal(&error, &self.stored.plan.cluster)
-        })
+        let cluster = &self.stored.plan.cluster;
+        Store::new(dirs::runs())
+            .open(&self.stored.id, &cluster.name, self.local_len, self.host_journal.as_deref())
+            .map_err(|error| crate::session::bastion::local_disk::explain_unopened_journal(&error, cluster))
     }
 }
 
@@ -317,7 +318,7 @@ pub(crate) async fn fetch_newer_record(stored: &StoredRun, transport: &dyn Trans
     }
     if is_over && extends_local {
         // If this fails, the hosts are asked again the next time.
-        let _kept = store.open(&stored.id, stored.bytes, Some(longest));
+        let _kept = store.open(&stored.id, &stored.plan.cluster.name, stored.bytes, Some(longest));
     }
     Some(later)
 }

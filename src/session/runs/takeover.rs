@@ -86,7 +86,7 @@ impl Takeover {
     ) -> Result<Self, Failure> {
         let cluster = &plan.cluster;
         let left = runs::query_leftovers(cluster, &plan.dead, transport).await;
-        let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &left);
+        let runs = LocalRuns::read_known(context, cluster).with_leftovers(cluster, &Observed::default(), &left);
 
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
         let candidates = marked.filter(|run| can_take_over(run)).chain(list_unfinished_recoveries(&runs));

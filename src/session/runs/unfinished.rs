@@ -128,8 +128,7 @@ pub(crate) async fn check_lock(
     if leftovers::markers(&left).is_empty() {
         return Ok(());
     }
-    let runs =
-        LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
+    let runs = LocalRuns::read_known(context, &plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
     refuse_if_unfinished(&find_marked_runs(context, &left, &runs, transport).await, policy)
 }
 

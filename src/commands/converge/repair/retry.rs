@@ -12,7 +12,7 @@ use crate::session::{Exit, Failure};
 
 /// Abandons this account's repairs that have changed nothing. Returns their IDs.
 pub(super) async fn close_unchanged_repairs(pass: Pass<'_>) -> Vec<RunId> {
-    let runs = LocalRuns::read(pass.context).for_cluster(&pass.settings.cluster);
+    let runs = LocalRuns::read_known(pass.context, &pass.settings.cluster);
 
     let mut closed = Vec::new();
     for run in runs.unfinished().filter(|run| is_ended_repair(&run.summary)) {

@@ -140,8 +140,7 @@ pub(super) async fn plan_recovery(
     )
     .await;
 
-    let runs =
-        LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
+    let runs = LocalRuns::read_known(context, cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
     let current = found.evidence.current_state(cluster, context.now());
     remembered::apply_known_runs(context, settings, &current, &runs);
     found.evidence.state_before_loss = remembered::save_and_find_losses(context, settings, &current, &runs);

@@ -92,7 +92,7 @@ pub(super) fn list_dates_after(dir: &Path, now: Timestamp) -> Vec<Timestamp> {
 }
 
 /// One backup; a directory without a manifest is not one.
-pub(super) fn find(dir: &Path, name: &str) -> Result<Option<StoredBackup>, CallError> {
+pub fn find(dir: &Path, name: &str) -> Result<Option<StoredBackup>, CallError> {
     if !is_name(name) {
         return Ok(None);
     }

@@ -53,7 +53,7 @@ mod unnamed_file;
 mod unpack;
 mod v2_keys;
 
-pub use backup_list::list;
+pub use backup_list::{find, list};
 pub use check::note_restore;
 pub use data_dir::with_archive;
 pub(crate) use describe::{Bastion, Survey};

@@ -1,0 +1,164 @@
+//! What commands cost etcd and this machine in a large installation, counted in requests, bytes and files.
+
+use std::fs;
+use std::process::Command;
+
+use etcd_client::{Client, Txn, TxnOp};
+use etcdops::cluster::metrics::Metrics;
+use serde_json::Value;
+
+use crate::etcd::backups_boot::serving;
+use crate::etcd::restore_keys::{backup, cli_for, value};
+use crate::support::cli::binary_path;
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
+
+const KINDS: [&str; 3] = ["configmaps", "services/specs", "stable.example.com/crontabs"];
+const NAMESPACES: usize = 100;
+/// For each kind. That is many pages.
+const OBJECTS: usize = 20_000;
+
+fn object_key(kind: &str, number: usize) -> String {
+    format!("/registry/{kind}/team-{:02}/object-{number}", number % NAMESPACES)
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn fill(etcds: &Etcds) {
+    let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+    let keys: Vec<String> = KINDS.iter().flat_map(|kind| (0..OBJECTS).map(|number| object_key(kind, number))).collect();
+    for batch in keys.chunks(128) {
+        let puts: Vec<TxnOp> = batch.iter().map(|key| TxnOp::put(key.as_str(), "v", None)).collect();
+        client.txn(Txn::new().and_then(puts)).await.unwrap();
+    }
+}
+
+#[derive(Debug)]
+struct Cost {
+    range_requests: f64,
+    sent_bytes: f64,
+}
+
+fn read_totals(etcds: &Etcds) -> Cost {
+    let mut curl = Command::new("curl");
+    let text = curl.args(["--silent", "--noproxy", "*", &format!("{}/metrics", etcds.url(0))]).output().unwrap().stdout;
+    let metrics = Metrics::parse(&String::from_utf8(text).unwrap());
+    Cost {
+        range_requests: metrics.total("grpc_server_started_total", "\"Range\""),
+        sent_bytes: metrics.value("etcd_network_client_grpc_sent_bytes_total").unwrap(),
+    }
+}
+
+#[test]
+fn restoring_a_namespace_does_not_read_the_others() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_for(&etcds);
+    fill(&etcds);
+    backup(&etcds, &cli, "before");
+
+    let deleted = KINDS.map(|kind| object_key(kind, 50));
+    for key in &deleted {
+        etcds.control(0, &["del", key]);
+    }
+    // The backup has no object of the second kind.
+    let extra = ["/registry/configmaps/team-50/new", "/registry/secrets/team-50/new"];
+    for key in extra.iter().chain(&["/registry/secrets/team-51/new"]) {
+        etcds.control(0, &["put", key, "new"]);
+    }
+
+    let plan = |selection: &[&str], summary: &str| {
+        let before = read_totals(&etcds);
+        let words = ["restore-keys", "--from", "before", "--plan"];
+        let _ = cli.run(words.iter().chain(selection)).code(0).stdout_contains(&[summary]);
+        let after = read_totals(&etcds);
+        Cost {
+            range_requests: after.range_requests - before.range_requests,
+            sent_bytes: after.sent_bytes - before.sent_bytes,
+        }
+    };
+    let whole = plan(&["--prefix", "/registry/", "--delete-extra"], "add 3, change 0, delete 3");
+    let namespace = plan(&["--namespace", "team-50"], "add 3, change 0, delete 0");
+    let with_extra = plan(&["--namespace", "team-50", "--delete-extra"], "add 3, change 0, delete 2");
+
+    // All keys are 30 full pages.
+    assert!(whole.range_requests < 80.0, "{whole:?}");
+    assert!(namespace.range_requests < 20.0, "{namespace:?}");
+    assert!(namespace.sent_bytes < whole.sent_bytes / 50.0, "{namespace:?} of {whole:?}");
+    assert!(with_extra.sent_bytes < whole.sent_bytes / 5.0, "{with_extra:?} of {whole:?}");
+
+    let _ = cli.run(["restore-keys", "--from", "before", "--namespace", "team-50", "--delete-extra", "--yes"]).code(0);
+    assert_eq!(deleted.map(|key| value(&etcds, &key)), ["v"; 3]);
+    assert_eq!(extra.map(|key| value(&etcds, key)), [""; 2]);
+    assert_eq!(value(&etcds, "/registry/secrets/team-51/new"), "new");
+}
+
+#[test]
+fn a_command_on_one_cluster_opens_no_run_of_another() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_for(&etcds);
+    let entry = serde_json::json!({"endpoints": [etcds.url(0)], "backups": {"store": "store"}, "runs": {"keep": 1}});
+    cli.write("etcdops.yaml", &serde_json::json!({"clusters": {"own": entry, "other": entry}}).to_string());
+    let list = |flags: &[&str]| {
+        let listed = cli.run(["runs", "list", "--no-ssh", "-o", "json"].iter().chain(flags)).code(0).stdout;
+        serde_json::from_str::<Value>(&listed).unwrap()["runs"].as_array().unwrap().clone()
+    };
+
+    let _ = cli.run(["backup", "--all", "--yes", "--no-ssh"]).code(0);
+    assert_eq!(list(&[]).len(), 2);
+    let _ = cli.run(["runs", "list", "--cluster", "typo"]).code(2).stderr_contains(&["typo"]);
+    let [other] = &list(&["--cluster", "other"])[..] else { panic!("not one run") };
+
+    // Whoever opens this journal reports it as unreadable.
+    let journal = cli.dir("state").join("etcdops/runs").join(other["id"].as_str().unwrap()).join("journal.jsonl");
+    etcdops::base::files::replace(&journal, b"corrupt\n").unwrap();
+    let health = |cluster: &str| cli.run(["health", "--no-ssh", "-o", "json", "--cluster", cluster]).stdout;
+    assert!(health("other").contains("is unreadable"));
+    assert!(!health("own").contains("is unreadable"));
+
+    let _ =
+        cli.run(["backup", "--cluster", "own", "--yes", "--no-ssh"]).code(0).stderr_contains(&["Removed 1 old run"]);
+    let [own] = &list(&["--cluster", "own"])[..] else { panic!("not one run") };
+    let _ = cli
+        .run(["runs", "show", "--no-ssh", "--cluster", "own"])
+        .code(0)
+        .stdout_contains(&[own["id"].as_str().unwrap()]);
+    assert_eq!(fs::read(journal).unwrap(), b"corrupt\n");
+}
+
+#[test]
+fn a_command_on_one_backup_opens_no_other() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_for(&etcds);
+    etcds.control(0, &["put", "/a", "1"]);
+    backup(&etcds, &cli, "named");
+
+    // Whoever opens this manifest waits for a writer.
+    let other = cli.work().join("library/c/other");
+    fs::create_dir(&other).unwrap();
+    assert!(Command::new("mkfifo").arg(other.join("manifest.json")).status().unwrap().success());
+
+    for words in ["show named", "verify named", "keys named", "get /a --from named", "copy named ."] {
+        let mut command = cli.command_at("timeout".as_ref());
+        let output = command.arg("60").arg(binary_path()).arg("backups").args(words.split(' ')).output().unwrap();
+        let _ = cli.capture(&output).code(0);
+    }
+    assert!(cli.work().join("named/manifest.json").is_file());
+}
+
+#[test]
+fn let_names_beyond_the_limits_are_refused() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_for(&etcds);
+    let plan = |names: usize, repeats: usize| {
+        let mut lets = serde_json::Map::from_iter([("n1".to_owned(), Value::from("ten bytes."))]);
+        for number in 2..=names {
+            lets.insert(format!("n{number}"), format!("${{{{ n{} }}}}", number - 1).repeat(repeats).into());
+        }
+        let step = serde_json::json!({"id": "say", "do": {"plan.warn": {"text": format!("${{{{ n{names} }}}}")}}});
+        cli.write("chain.yaml", &serde_json::json!({"title": "Chain", "let": lets, "steps": [step]}).to_string());
+        cli.run(["plan", "./chain.yaml"])
+    };
+
+    let _ = plan(16, 1).code(0).stdout_contains(&["ten bytes."]);
+    let _ = plan(17, 1).code(2).stderr_contains(&["`n17` begins a chain of more than 16", "chain.yaml:1"]);
+    let large = plan(12, 10);
+    assert!(large.stderr.contains("`let.n8` is larger than") && !large.stdout.contains("ten"), "{}", large.stderr);
+}
