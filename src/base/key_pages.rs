@@ -24,7 +24,15 @@ impl KeyRange {
     }
 
     pub fn of_key(key: &[u8]) -> Self {
-        Self { from: key.to_vec(), below: key_after(key) }
+        Self::spanning(key, key)
+    }
+
+    pub fn spanning(first: &[u8], last: &[u8]) -> Self {
+        Self { from: first.to_vec(), below: key_after(last) }
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.from.as_slice() <= key && is_below(key, &self.below)
     }
 }
 

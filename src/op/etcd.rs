@@ -36,13 +36,14 @@ pub enum EtcdOp {
     CountLeasedKeys,
     /// Reads all keys to estimate the size of the database after a compaction and a defragmentation.
     MeasureKeys,
-    /// The names of keys, in their order, without their values.
+    /// The keys of a range, in their order.
     ListKeys {
-        /// Take it from a `KeyPages`.
+        /// etcd counts all its keys, so take a wide one from a `KeyPages`.
         range: KeyRange,
         /// 0 means the latest revision.
         revision: u64,
         limit: u64,
+        values: bool,
     },
     /// Reads these keys. Missing keys are skipped.
     ReadKeys {

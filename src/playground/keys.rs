@@ -78,7 +78,8 @@ impl Keys {
         while remaining > 0
             && let Some(range) = pages.next_range()
         {
-            let keys = self.read(EtcdOp::ListKeys { range, revision: 0, limit: KEYS_PER_TRANSACTION }).await?;
+            let keys =
+                self.read(EtcdOp::ListKeys { range, revision: 0, limit: KEYS_PER_TRANSACTION, values: false }).await?;
             let count = keys.len() as u64;
             remaining = remaining.saturating_sub(count);
 

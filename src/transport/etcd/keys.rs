@@ -23,11 +23,20 @@ pub(super) fn page_options(range: &KeyRange, limit: u64) -> GetOptions {
     if range.below.is_empty() { options.with_from_key() } else { options.with_range(range.below.clone()) }
 }
 
-pub(super) async fn list(client: &Client, range: &KeyRange, revision: u64, limit: u64) -> Result<EtcdResponse, Error> {
-    let options = page_options(range, limit).with_keys_only().with_revision(to_signed(revision));
+pub(super) async fn list(
+    client: &Client,
+    range: &KeyRange,
+    revision: u64,
+    limit: u64,
+    with_values: bool,
+) -> Result<EtcdResponse, Error> {
+    let options = page_options(range, limit).with_revision(to_signed(revision));
+    let options = if with_values { options } else { options.with_keys_only() };
     let response = kv_client(client).get(range.from.clone(), Some(options)).await?;
+
+    let parse = if with_values { parse_key_with_content } else { parse_key };
     Ok(EtcdResponse::Keys {
-        keys: response.kvs().iter().map(parse_key).collect(),
+        keys: response.kvs().iter().map(parse).collect(),
         more: response.more(),
         revision: parse_header(response.header()).revision,
     })

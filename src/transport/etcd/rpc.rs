@@ -61,7 +61,9 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
         }
         EtcdOp::CountLeasedKeys => Box::pin(super::leases::count_leased_keys(client)).await?,
         EtcdOp::MeasureKeys => Box::pin(super::live_size::measure(client)).await?,
-        EtcdOp::ListKeys { range, revision, limit } => Box::pin(keys::list(client, range, *revision, *limit)).await?,
+        EtcdOp::ListKeys { range, revision, limit, values } => {
+            Box::pin(keys::list(client, range, *revision, *limit, *values)).await?
+        }
         EtcdOp::ReadKeys { keys, revision, values } => Box::pin(keys::read(client, keys, *revision, *values)).await?,
         EtcdOp::WriteKeys(writes) => Box::pin(keys::write(client, writes)).await?,
         EtcdOp::GrantLease { seconds } => {

@@ -13,7 +13,7 @@ use super::tally::Tally;
 use super::{KeyRestorer, MAX_TXN_OPS, MemberClient, objects, refused, revert, undo};
 use crate::backup_list::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, EntrySummary, Keys};
-use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
+use crate::op::keys::{CompareKeys, KeyContent, KeyState, KeysCompared};
 use crate::op::{BackupStoreResponse, CallError, Rejection};
 use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::history::{HistoryQuery, find_row};
@@ -213,15 +213,7 @@ impl KeyComparison<'_> {
 
         let open = waiting.iter().filter(|(difference, _)| difference.is_in_cluster());
         let keys: Vec<Vec<u8>> = open.map(|(difference, _)| difference.key.clone()).collect();
-        let mut live = HashMap::new();
-        let hasher = &self.hasher;
-        self.member
-            .read(keys, self.tally.found.revision, |key, _, content| {
-                let hash = hasher.hash_one(content.value.expose().as_slice());
-                let object = Handling::of_live(&key, content.value.expose());
-                live.insert(key, LiveValue { hash, leased: content.leased, object });
-            })
-            .await?;
+        let live = self.read_values(keys).await?;
 
         for (mut difference, mark) in waiting {
             let live = live.get(&difference.key);
@@ -237,6 +229,27 @@ impl KeyComparison<'_> {
             self.tally.add(&difference, mark.bytes)?;
         }
         Ok(())
+    }
+
+    /// `keys` must be sorted.
+    async fn read_values(&mut self, keys: Vec<Vec<u8>>) -> Result<HashMap<Vec<u8>, LiveValue>, CallError> {
+        let mut live = HashMap::new();
+        let hasher = &self.hasher;
+        let note = |key: Vec<u8>, _, content: KeyContent| {
+            let hash = hasher.hash_one(content.value.expose().as_slice());
+            let object = Handling::of_live(&key, content.value.expose());
+            live.insert(key, LiveValue { hash, leased: content.leased, object });
+        };
+
+        // A range across kinds would include other namespaces.
+        let ends = keys.first().zip(keys.last());
+        let are_neighbors = ends.is_some_and(|(first, last)| self.compare.selection.range_from(first).contains(last));
+        if are_neighbors {
+            self.member.read_neighbors(keys, self.tally.found.revision, note).await?;
+        } else {
+            self.member.read(keys, self.tally.found.revision, note).await?;
+        }
+        Ok(live)
     }
 
     async fn finish(mut self) -> Result<KeysCompared, CallError> {

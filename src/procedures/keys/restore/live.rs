@@ -69,7 +69,7 @@ impl<'a> LiveKeys<'a> {
     }
 
     async fn list(&mut self, range: KeyRange) -> Result<Page, CallError> {
-        let op = EtcdOp::ListKeys { range, revision: self.revision, limit: PAGE };
+        let op = EtcdOp::ListKeys { range, revision: self.revision, limit: PAGE, values: false };
         let EtcdResponse::Keys { keys, more, revision } = self.member.request(&op).await? else {
             return Err(self.member.unexpected_response("list keys"));
         };

@@ -26,6 +26,7 @@ use std::time::Duration;
 use crate::backup_list::StoredBackup;
 use crate::base::files::sanitize_file_name;
 use crate::base::id::RunId;
+use crate::base::key_pages::KeyRange;
 use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
@@ -127,6 +128,36 @@ impl MemberClient<'_> {
             Ok(())
         })
         .await
+    }
+
+    /// Like [`Self::read`], for sorted keys with few others between them. `each` may also get some of those others.
+    ///
+    /// One range costs etcd a fraction of a request for each key.
+    async fn read_neighbors(
+        self,
+        mut keys: Vec<Vec<u8>>,
+        revision: u64,
+        mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
+    ) -> Result<(), CallError> {
+        let (Some(first), Some(last)) = (keys.first(), keys.last()) else { return Ok(()) };
+        let range = KeyRange::spanning(first, last);
+
+        let op = EtcdOp::ListKeys { range, revision, limit: keys.len() as u64, values: true };
+        let found = match self.request(&op).await {
+            Ok(EtcdResponse::Keys { keys, .. }) => keys,
+            Ok(_) => return Err(self.unexpected_response(READ)),
+            Err(error) if is_too_large(&error) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+
+        if let Some(reached) = found.last() {
+            keys.retain(|key| *key > reached.key);
+        }
+        for state in found {
+            let content = state.content.ok_or_else(|| self.unexpected_response(READ))?;
+            each(state.key, state.mod_revision, content);
+        }
+        self.read(keys, revision, each).await
     }
 
     /// Returns those of `keys` that exist at the latest revision.
