@@ -8,6 +8,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::{Backups, ClusterConfig};
+use crate::playground::{drill, layout};
 use crate::procedures::backup::other_stores::{KnownBackups, find_newer, is_same_cluster};
 use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT, list};
 use crate::session::last_known::remembered::read_last_known_state;
@@ -48,9 +49,10 @@ struct HiddenBackup {
 
 fn find_other_stores(process_env: &ProcessEnv, settings: &Settings) -> StoreSearch {
     let own = &settings.cluster;
-    if own.name == crate::playground::layout::CLUSTER
-        && settings.file.as_ref().map(PathBuf::from) == process_env.playground
-    {
+    let is_playground =
+        own.name == layout::CLUSTER && settings.file.as_ref().map(PathBuf::from) == process_env.playground;
+    let is_rehearsal = process_env.environment.get(drill::VARIABLE).is_some();
+    if is_playground || is_rehearsal {
         return StoreSearch::default();
     }
 
