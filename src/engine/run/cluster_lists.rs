@@ -1,7 +1,8 @@
 //! A cache of which runs belong to which cluster, so that a command on one cluster need not read the runs of the others.
 //!
-//! The lists are valid while the directory of the runs is as a stamp describes it. Adding or removing a run through this
-//! module renews the stamp. After any other change, such as a run of an earlier release, the next reader updates the lists.
+//! The lists are valid while they and the directory of the runs are as a stamp describes them. Adding or removing a
+//! run through this module renews the stamp. After any other change, such as a run of an earlier release, the next reader
+//! updates the lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
@@ -103,9 +104,7 @@ impl<'a> ClusterLists<'a> {
     /// Compares the lists with the directory of the runs. Without the lock, or on a full disk, the result is not saved.
     fn update(&self, lock: Option<&File>) -> Result<Lists, StoreError> {
         let stamp = self.describe_directory();
-        let files = directory::list_names(&self.dir);
-        let names = files.iter().filter_map(|file| file.strip_suffix(LIST_SUFFIX));
-        let saved: Lists = names.map(|name| (name.to_owned(), self.read_list(name))).collect();
+        let saved: Lists = self.list_names().iter().map(|name| (name.clone(), self.read_list(name))).collect();
 
         let mut unlisted: BTreeSet<RunId> = self.store.list_ids()?.into_iter().collect();
         let mut lists = saved.clone();
@@ -149,7 +148,8 @@ impl<'a> ClusterLists<'a> {
     }
 
     fn is_current(&self) -> bool {
-        std::fs::read_to_string(self.dir.join(STAMP)).is_ok_and(|stamp| stamp == self.describe_directory())
+        let present = self.describe_directory() + &self.describe_lists();
+        std::fs::read_to_string(self.dir.join(STAMP)).is_ok_and(|stamp| stamp == present)
     }
 
     /// The lists are not synced to disk, so they are checked again after a boot.
@@ -157,7 +157,18 @@ impl<'a> ClusterLists<'a> {
         format!("{} {:?}\n", machine::boot_id(), FileStamp::read(self.store.dir()))
     }
 
-    fn write_stamp(&self, stamp: &str) {
+    fn describe_lists(&self) -> String {
+        let describe = |name: &String| format!("{name} {:?}\n", FileStamp::read(&self.list_path(name)));
+        self.list_names().iter().map(describe).collect()
+    }
+
+    fn list_names(&self) -> BTreeSet<String> {
+        let files = directory::list_names(&self.dir);
+        files.iter().filter_map(|file| file.strip_suffix(LIST_SUFFIX)).map(str::to_owned).collect()
+    }
+
+    fn write_stamp(&self, directory: &str) {
+        let stamp = format!("{directory}{}", self.describe_lists());
         // If this fails, only the next reader is slower.
         let _ignored = files::write_cache(&self.dir.join(STAMP), stamp.as_bytes());
     }
@@ -237,6 +248,21 @@ mod tests {
 
         copy_in(&store, &id("cccc"), "corrupt\n");
         assert_eq!(lists.read("b").unwrap(), [id("cccc")].into(), "it may belong to any cluster");
+        assert!(lists.is_current());
+    }
+
+    #[test]
+    fn a_deleted_or_overwritten_list_is_rebuilt() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::new(dir.path().to_owned());
+        let lists = ClusterLists::new(&store);
+        copy_in(&store, &id("aaaa"), &first_record("a"));
+        lists.read("a").unwrap();
+
+        std::fs::remove_file(lists.list_path("a")).unwrap();
+        assert_eq!(lists.read("a").unwrap(), [id("aaaa")].into());
+        files::write_cache(&lists.list_path("a"), b"garbage").unwrap();
+        assert_eq!(lists.read("a").unwrap(), [id("aaaa")].into());
         assert!(lists.is_current());
     }
 
