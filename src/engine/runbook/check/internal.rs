@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::resolve::{StepOutput, VisibleNames, find_let_fault, infer_filter_type, parse_attributes};
+use super::resolve::{StepOutput, VisibleNames, collect_lets, infer_filter_type, parse_attributes};
 use super::templates::find_path_starts;
 use crate::base::expr::{Expr, Template};
 use crate::engine::registry::{action_kind, list_outputs};
@@ -82,12 +82,21 @@ impl VisibleNames<'_> {
 
     /// Records the internal fields and outputs that `expr` reads. `start` is its offset in `text`.
     pub(super) fn record_expression(&self, pointer: &str, text: &str, expr: &Expr, start: usize) {
+        if self.internal_uses.is_none() {
+            return;
+        }
+
+        self.record_references(pointer, text, expr, start);
+        for name in collect_lets(self.runbook, expr) {
+            self.record_let(name);
+        }
+    }
+
+    fn record_references(&self, pointer: &str, text: &str, expr: &Expr, start: usize) {
         let Some(uses) = self.internal_uses else { return };
 
         for path in expr.references() {
             let root = path.split('.').next().unwrap_or_default();
-            self.record_let(root);
-
             for offset in find_path_starts(expr.as_str(), path) {
                 let subjects = match root {
                     "facts" | "steps" => self.find_internal_output(path).into_iter().collect(),
@@ -104,11 +113,10 @@ impl VisibleNames<'_> {
     /// Visits a `let` definition again where it is used, because only there the type of a loop's item is known.
     fn record_let(&self, name: &str) {
         if let Some(text) = self.runbook.names.get(name)
-            && find_let_fault(self.runbook, name).is_none()
             && let Ok(template) = Template::parse(text)
         {
             for (expr, start) in template.expressions() {
-                self.record_expression(&child_pointer("/let", name), text, expr, start);
+                self.record_references(&child_pointer("/let", name), text, expr, start);
             }
         }
     }

@@ -102,6 +102,7 @@ impl<'a> Checker<'a> {
             allows_let: true,
             all_steps: self.all_steps,
             internal_uses: self.internal_uses,
+            resolved_lets: None,
         }
     }
 

@@ -40,9 +40,12 @@ pub(super) struct VisibleNames<'a> {
     pub(super) all_steps: &'a BTreeMap<&'a str, StepOutput>,
     /// Collects the uses of internal names. `None` if the caller wants only errors.
     pub(super) internal_uses: Option<&'a RefCell<Vec<Diagnostic>>>,
+    /// Set only while a `let` is resolved, which may reach another one on exponentially many paths.
+    pub(super) resolved_lets: Option<RefCell<BTreeMap<String, Resolved>>>,
 }
 
 /// The type of a reference.
+#[derive(Clone, Copy)]
 pub(super) struct Resolved {
     pub(super) ty: Type,
     /// The value depends on the output of an earlier step.
@@ -132,9 +135,22 @@ impl VisibleNames<'_> {
         Err(ResolveError::new(format!("unknown variable `{name}`")).suggest(name, &known))
     }
 
+    fn resolve_let(&self, name: &str, text: &str) -> Result<Resolved, ResolveError> {
+        let Some(resolved_lets) = &self.resolved_lets else {
+            return Self { resolved_lets: Some(RefCell::default()), ..self.clone() }.resolve_let(name, text);
+        };
+        if let Some(resolved) = resolved_lets.borrow().get(name) {
+            return Ok(*resolved);
+        }
+
+        let resolved = self.resolve_definition(name, text)?;
+        resolved_lets.borrow_mut().insert(name.to_owned(), resolved);
+        Ok(resolved)
+    }
+
     /// A `let` is evaluated at each use, so its references must be in scope here. It is deferred if it reads step
     /// output.
-    fn resolve_let(&self, name: &str, text: &str) -> Result<Resolved, ResolveError> {
+    fn resolve_definition(&self, name: &str, text: &str) -> Result<Resolved, ResolveError> {
         // Syntax errors and cycles are reported at the definition.
         let unknown = Resolved { ty: Type::Any, is_deferred: false };
         let Ok(template) = Template::parse(text) else {
@@ -252,10 +268,27 @@ pub(super) fn find_let_fault(runbook: &Runbook, name: &str) -> Option<LetFault> 
     (!level.is_empty() && seen.len() >= usize::from(MAX_LET_DEPTH)).then_some(LetFault::TooDeep)
 }
 
+/// The `let` variables that an expression reads, directly or through others.
+pub(super) fn collect_lets<'r>(runbook: &'r Runbook, expr: &Expr) -> BTreeSet<&'r str> {
+    let mut found = BTreeSet::new();
+    let mut pending = select_lets(runbook, expr.references());
+    while let Some(name) = pending.pop() {
+        if !found.contains(name) && find_let_fault(runbook, name).is_none() {
+            found.insert(name);
+            pending.extend(list_inner_lets(runbook, name));
+        }
+    }
+    found
+}
+
 /// The `let` variables that the definition of `name` reads.
 fn list_inner_lets<'r>(runbook: &'r Runbook, name: &str) -> Vec<&'r str> {
     let Some(Ok(template)) = runbook.names.get(name).map(|text| Template::parse(text)) else { return Vec::new() };
-    let roots = template.references().iter().filter_map(|path| path.split('.').next());
+    select_lets(runbook, template.references())
+}
+
+fn select_lets<'r>(runbook: &'r Runbook, references: &[String]) -> Vec<&'r str> {
+    let roots = references.iter().filter_map(|path| path.split('.').next());
     roots.filter_map(|root| runbook.names.get_key_value(root)).map(|(inner, _)| inner.as_str()).collect()
 }
 
