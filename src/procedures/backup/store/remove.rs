@@ -12,9 +12,10 @@ use crate::base::draft;
 use crate::base::humanize::{abbreviate, format_count};
 use crate::base::ownership::{self, Kind, Owned};
 use crate::op::{CallError, Fault};
+use crate::transport::process;
 
 /// The number of backups that are locked at once. Each needs two open files, and each batch lists the store for pins.
-const BATCH_SIZE: usize = 64;
+const BATCH_SIZE: usize = 256;
 
 /// A backup that no other process can start to use.
 struct LockedBackup<'n> {
@@ -31,6 +32,9 @@ struct FailedDeletion<'n> {
 impl BackupStore {
     /// Deletes every backup that can be deleted, and then reports the others.
     pub(super) fn remove(&self, names: &[String]) -> Result<(), CallError> {
+        // The default limit of macOS is lower than a batch needs.
+        process::raise_open_file_limit();
+
         let mut failures = Vec::new();
         for batch in names.chunks(BATCH_SIZE) {
             failures.extend(self.remove_batch(batch, || self.pins()));
