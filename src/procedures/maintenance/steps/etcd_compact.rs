@@ -33,7 +33,7 @@ impl Action for EtcdCompact {
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
         match &self.member {
-            Some(member) => format!("compact the key history, and wait until {member} has freed its space"),
+            Some(member) => format!("compact the key history of {member}"),
             None => {
                 "compact the key history (current values stay; watches on older revisions must start over)".to_owned()
             }
