@@ -1,4 +1,20 @@
-//! Parses and formats byte sizes.
+//! Parses, formats and estimates byte sizes.
+
+use serde_json::Value;
+
+/// The bytes that a JSON value occupies in memory.
+pub fn estimate_memory(value: &Value) -> usize {
+    /// In addition to the text of a value.
+    const OVERHEAD: usize = 32;
+
+    let content = match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(estimate_memory).sum(),
+        Value::Object(entries) => entries.iter().map(|(key, value)| key.len() + estimate_memory(value)).sum(),
+        _ => 0,
+    };
+    OVERHEAD + content
+}
 
 /// Formats a size such as `20 KiB` or `1.5 GiB`.
 #[expect(clippy::cast_precision_loss, reason = "shown with one digit behind the point")]

@@ -105,6 +105,19 @@ impl Observations {
         self.read(&Query::BackupStore(BackupStoreOp::List))
     }
 
+    /// Like [`Self::backup_list`], but returns `None` if the query has not run yet.
+    pub fn try_backup_list(&self) -> Option<QueryResult<'_, BackupList>> {
+        self.try_read(&Query::BackupStore(BackupStoreOp::List))
+    }
+
+    /// The named backup, if it is readable. It needs no query if all backups have been listed.
+    pub fn look_up_backup(&self, name: &str) -> Option<&StoredBackup> {
+        match self.peek::<BackupList>(&Query::BackupStore(BackupStoreOp::List)) {
+            Some(backup_list) => backup_list.find(name),
+            None => self.backup(name).ok()?,
+        }
+    }
+
     /// The named backup, or `None` if it does not exist.
     pub fn backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
         self.read_backup(BackupStoreOp::Find { name: name.to_owned() })

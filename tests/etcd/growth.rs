@@ -5,11 +5,11 @@ use std::process::Command;
 
 use etcd_client::{Client, Txn, TxnOp};
 use etcdops::cluster::metrics::Metrics;
+use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use serde_json::Value;
 
 use crate::etcd::backups_boot::serving;
 use crate::etcd::restore_keys::{backup, cli_for, value};
-use crate::support::cli::binary_path;
 use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 const KINDS: [&str; 3] = ["configmaps", "services/specs", "stable.example.com/crontabs"];
@@ -31,8 +31,17 @@ async fn fill(etcds: &Etcds) {
     }
 }
 
+#[tokio::main(flavor = "current_thread")]
+async fn put_each(etcds: &Etcds, keys: &[String], value: &str) {
+    let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+    for key in keys {
+        client.put(key.as_str(), value, None).await.unwrap();
+    }
+}
+
 #[derive(Debug)]
 struct Cost {
+    /// Including those in transactions.
     range_requests: f64,
     sent_bytes: f64,
 }
@@ -42,7 +51,7 @@ fn read_totals(etcds: &Etcds) -> Cost {
     let text = curl.args(["--silent", "--noproxy", "*", &format!("{}/metrics", etcds.url(0))]).output().unwrap().stdout;
     let metrics = Metrics::parse(&String::from_utf8(text).unwrap());
     Cost {
-        range_requests: metrics.total("grpc_server_started_total", "\"Range\""),
+        range_requests: metrics.value("etcd_mvcc_range_total").unwrap(),
         sent_bytes: metrics.value("etcd_network_client_grpc_sent_bytes_total").unwrap(),
     }
 }
@@ -78,9 +87,10 @@ fn restoring_a_namespace_does_not_read_the_others() {
     let namespace = plan(&["--namespace", "team-50"], "add 3, change 0, delete 0");
     let with_extra = plan(&["--namespace", "team-50", "--delete-extra"], "add 3, change 0, delete 2");
 
-    // All keys are 30 full pages.
-    assert!(whole.range_requests < 80.0, "{whole:?}");
-    assert!(namespace.range_requests < 20.0, "{namespace:?}");
+    // All keys are 30 pages of names, and 470 of values.
+    assert!(whole.range_requests < 600.0, "{whole:?}");
+    // The namespace has 600 keys. Where one kind ends, they are read one by one.
+    assert!(namespace.range_requests < 350.0, "{namespace:?}");
     assert!(namespace.sent_bytes < whole.sent_bytes / 50.0, "{namespace:?} of {whole:?}");
     assert!(with_extra.sent_bytes < whole.sent_bytes / 5.0, "{with_extra:?} of {whole:?}");
 
@@ -88,6 +98,28 @@ fn restoring_a_namespace_does_not_read_the_others() {
     assert_eq!(deleted.map(|key| value(&etcds, &key)), ["v"; 3]);
     assert_eq!(extra.map(|key| value(&etcds, key)), [""; 2]);
     assert_eq!(value(&etcds, "/registry/secrets/team-51/new"), "new");
+}
+
+#[test]
+fn changed_values_are_found_among_new_keys_and_large_values() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_for(&etcds);
+    let keys =
+        |prefix: &str, suffix: &str| (0..40).map(|number| format!("{prefix}{number:02}{suffix}")).collect::<Vec<_>>();
+    put_each(&etcds, &[keys("/dense/", ""), keys("/large/", "")].concat(), "old");
+    backup(&etcds, &cli, "before");
+
+    // The new keys fill the response before it has reached the changed one.
+    put_each(&etcds, &keys("/dense/", "-new"), "new");
+    put_each(&etcds, &["/dense/39".to_owned()], "new");
+    // Together, these exceed the limit of a response.
+    put_each(&etcds, &keys("/large/", "")[1..], &"n".repeat(1 << 20));
+
+    for (prefix, summary) in [("/dense/", " 1 key written"), ("/large/", " 39 keys written")] {
+        let words = ["restore-keys", "--from", "before", "--prefix", prefix, "--yes"];
+        let _ = cli.run(words).code(0).stdout_contains(&[summary]);
+    }
+    assert_eq!(["/dense/39", "/dense/39-new", "/large/39"].map(|key| value(&etcds, key)), ["old", "new", "old"]);
 }
 
 #[test]
@@ -130,17 +162,32 @@ fn a_command_on_one_backup_opens_no_other() {
     etcds.control(0, &["put", "/a", "1"]);
     backup(&etcds, &cli, "named");
 
-    // Whoever opens this manifest waits for a writer.
     let other = cli.work().join("library/c/other");
     fs::create_dir(&other).unwrap();
-    assert!(Command::new("mkfifo").arg(other.join("manifest.json")).status().unwrap().success());
+    etcdops::base::files::write_private(&other.join("manifest.json"), b"{}").unwrap();
+    let watcher = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).unwrap();
+    inotify::add_watch(&watcher, other.join("manifest.json"), WatchFlags::OPEN).unwrap();
+    let was_opened = || rustix::io::read(&watcher, &mut [0; 4096]).is_ok();
 
-    for words in ["show named", "verify named", "keys named", "get /a --from named", "copy named ."] {
-        let mut command = cli.command_at("timeout".as_ref());
-        let output = command.arg("60").arg(binary_path()).arg("backups").args(words.split(' ')).output().unwrap();
-        let _ = cli.capture(&output).code(0);
+    etcds.control(0, &["del", "/a"]);
+    for words in [
+        "backups show named",
+        "backups verify named",
+        "backups keys named",
+        "backups get /a --from named",
+        "backups copy named .",
+        "restore-keys /a --from named --yes",
+        "defrag --min-gain 0 --plan",
+        "rehearse named",
+    ] {
+        let _ = cli.run(words.split(' ')).code(0);
+        assert!(!was_opened(), "{words}");
     }
     assert!(cli.work().join("named/manifest.json").is_file());
+    assert_eq!(value(&etcds, "/a"), "1");
+
+    let _ = cli.run(["backups", "list"]);
+    assert!(was_opened());
 }
 
 #[test]
@@ -159,6 +206,18 @@ fn let_names_beyond_the_limits_are_refused() {
 
     let _ = plan(16, 1).code(0).stdout_contains(&["ten bytes."]);
     let _ = plan(17, 1).code(2).stderr_contains(&["`n17` begins a chain of more than 16", "chain.yaml:1"]);
+    // Every name of a level reads all of the level before it.
+    let mut lets = serde_json::Map::new();
+    for (level, name) in (1..=16).flat_map(|level| ["a", "b"].map(|name| (level, name))) {
+        let inner = ["a", "b"].map(|name| format!("{name}{}", level - 1)).join(" or ");
+        let text = if level == 1 { "wide".to_owned() } else { format!("${{{{ {inner} }}}}") };
+        lets.insert(format!("{name}{level}"), text.into());
+    }
+    let step = serde_json::json!({"id": "say", "do": {"plan.warn": {"text": "${{ a16 }}"}}});
+    cli.write("wide.yaml", &serde_json::json!({"title": "Wide", "let": lets, "steps": [step]}).to_string());
+    let _ = cli.run(["runbooks", "check", "wide.yaml"]).code(0);
+    let _ = cli.run(["plan", "./wide.yaml"]).code(0).stdout_contains(&["wide"]);
+
     let large = plan(12, 10);
     assert!(large.stderr.contains("`let.n8` is larger than") && !large.stdout.contains("ten"), "{}", large.stderr);
 }

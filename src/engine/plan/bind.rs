@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
+use crate::base::size::estimate_memory;
 use crate::cluster::host::Host;
 use crate::engine::runbook::scope::{MAX_LET_DEPTH, collapse_entities, try_collapse_entities};
 use crate::step::deferred::{DEFERRED_KEY, Slot};
@@ -234,15 +235,21 @@ impl<'a> Scope<'a> {
                 continue;
             }
 
-            let value = match self.roots.get(root).cloned().or_else(|| self.cache.root(root, expression)) {
-                Some(value) => Some(value),
-                None => self.eval_let(root, depth)?,
-            };
-            if let Some(value) = value {
+            if let Some(value) = self.resolve_variable(root, expression, depth)? {
                 variables.push((root, value));
             }
         }
         Ok(variables)
+    }
+
+    fn resolve_variable(&self, name: &str, reader: &Expr, depth: u8) -> Result<Option<EngineValue>, String> {
+        if let Some(value) = self.roots.get(name) {
+            return Ok(Some(value.clone()));
+        }
+        match self.cache.root(name, reader)? {
+            Some(value) => Ok(Some(value)),
+            None => self.eval_let(name, depth),
+        }
     }
 
     fn eval_let(&self, name: &str, depth: u8) -> Result<Option<EngineValue>, String> {
@@ -271,21 +278,11 @@ impl<'a> Scope<'a> {
         }
 
         let value = self.eval_template(text, depth + 1)?;
-        if measure_memory(&value) > MAX_LET_MEBIBYTES << 20 {
+        if estimate_memory(&value) > MAX_LET_MEBIBYTES << 20 {
             return Err(format!("`let.{name}` is larger than the limit of {MAX_LET_MEBIBYTES} MiB"));
         }
         Ok(value)
     }
-}
-
-fn measure_memory(value: &Value) -> usize {
-    let inner = match value {
-        Value::String(text) => text.len(),
-        Value::Array(items) => items.iter().map(measure_memory).sum(),
-        Value::Object(fields) => fields.iter().map(|(key, field)| key.len() + measure_memory(field)).sum(),
-        _ => 0,
-    };
-    size_of::<Value>() + inner
 }
 
 /// The `let` names of a runbook.
@@ -372,7 +369,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::Model;
     use crate::cluster::observed::{LastKnownState, Observed};
-    use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
+    use crate::engine::plan::scope::ValueSources;
     use crate::engine::runbook::scope::make_entity;
 
     #[test]
@@ -380,7 +377,7 @@ mod tests {
         let sources = ValueSources {
             config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
-            backups: Ok(&NO_BACKUPS),
+            observations: &crate::op::Observations::default(),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
             given: &BTreeMap::new(),

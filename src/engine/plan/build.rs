@@ -46,7 +46,6 @@ use super::phases::{PhaseStart, build_phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
 use super::targets::Targets;
-use crate::backup_list::BackupList;
 use crate::base::humanize::and_list;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
@@ -55,7 +54,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::engine::runbook::types::{Runbook, SourceKind};
-use crate::op::{CallError, Query};
+use crate::op::Query;
 use crate::procedures::maintenance::steps::etcd_log_level;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::describe_failed_revert;
@@ -63,12 +62,12 @@ use crate::step::effects::SettingsEffect;
 use crate::step::{Effects, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
-use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
+use super::scope::{ExpressionCache, ValueSources};
 use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedCall, PlannedStep, SCHEMA, SCHEMA_WITH_HOOKS};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::collapse_entities;
 use crate::host::service::ServiceState;
-use crate::op::{BackupStoreOp, Observations, QueryResult};
+use crate::op::{Observations, QueryResult};
 
 #[derive(Debug)]
 pub enum BuildResult {
@@ -89,9 +88,7 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
 }
 
 fn build_plan_with(request: &Request<'_>, observations: &Observations, fallbacks: &Fallbacks) -> BuildResult {
-    let observed = observations.cluster();
-    let backups = observations.try_read(&Query::BackupStore(BackupStoreOp::List));
-    let (Ok(observed), Some(backups)) = (observed, backups) else {
+    let Ok(observed) = observations.cluster() else {
         return BuildResult::Missing(observations.take_missing());
     };
 
@@ -104,7 +101,6 @@ fn build_plan_with(request: &Request<'_>, observations: &Observations, fallbacks
     let request = &Request { cluster: &cluster, ..*request };
 
     let new_builder = || Builder {
-        backups,
         notes: notes.clone(),
         fallbacks: Some(fallbacks),
         ..Builder::new(request, observations, observed)
@@ -187,7 +183,6 @@ struct Builder<'a> {
     request: &'a Request<'a>,
     observations: &'a Observations,
     observed: &'a Observed,
-    backups: Result<&'a BackupList, &'a CallError>,
     fallbacks: Option<&'a Fallbacks>,
     origin: Origin,
     is_recovery: bool,
@@ -296,7 +291,6 @@ impl<'a> Builder<'a> {
             request,
             observations,
             observed,
-            backups: Ok(&NO_BACKUPS),
             fallbacks: None,
             model: observed.model(),
             expression_caches: Vec::new(),
@@ -441,7 +435,7 @@ impl<'a> Builder<'a> {
         let sources = ValueSources {
             config: self.request.cluster,
             observed: self.observed,
-            backups: self.backups,
+            observations: self.observations,
             run: self.request.run,
             dead: self.request.dead,
             given: self.request.parameters,

@@ -16,12 +16,13 @@ use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
+use crate::op::Observations;
 
 use crate::engine::runbook::scope::collapse_entities;
 
 use super::bind::Roots;
 use super::request::Refusal;
-use super::scope::{self, ExpressionCache, NO_BACKUPS, ValueSources};
+use super::scope::{self, ExpressionCache, ValueSources};
 
 /// Binds every declared parameter. A `default:` can read the built-in variables and the other parameters.
 ///
@@ -109,7 +110,7 @@ pub fn suggest_value(
     let sources = ValueSources {
         config,
         observed,
-        backups: Ok(&NO_BACKUPS),
+        observations: &Observations::default(),
         run,
         dead: &[],
         given: &BTreeMap::new(),
@@ -118,7 +119,7 @@ pub fn suggest_value(
     let cache = ExpressionCache::new(sources, observed.model());
 
     let variables: Vec<(&str, EngineValue)> =
-        expression.roots().filter_map(|root| Some((root, cache.root(root, &expression)?))).collect();
+        expression.roots().filter_map(|root| Some((root, cache.root(root, &expression).ok()??))).collect();
     let value = collapse_entities(expression.eval_with(&variables).ok()?);
     let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
 
@@ -192,9 +193,11 @@ fn eval_default(
 
     let mut roots: Vec<(&str, EngineValue)> = Vec::new();
     for root in expression.roots() {
-        if let Some(value) = variables.get(root).cloned().or_else(|| cache.root(root, &expression)) {
-            roots.push((root, value));
-        }
+        let value = match variables.get(root) {
+            Some(value) => Some(value.clone()),
+            None => cache.root(root, &expression)?,
+        };
+        roots.extend(value.map(|value| (root, value)));
     }
     let value = expression.eval_with(&roots).map_err(to_error)?;
     cache.note_evaluation(&expression, &value);
@@ -305,7 +308,7 @@ fn parse_secret(name: &str, text: &str) -> Result<Value, Refusal> {
 }
 
 fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
-    if let Err(reason) = cache.sources.backups {
+    if let Err(reason) = cache.sources.observations.backup_list() {
         return Refusal::usage(format!("failed to read the backup store: {reason}"));
     }
 
@@ -339,10 +342,15 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
 }
 
 fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
-    if cache.sources.backup_list().find(text).is_some() {
-        return Ok(Value::String(text.to_owned()));
+    let observations = cache.sources.observations;
+    match observations.try_evaluate(|observations| observations.look_up_backup(text).is_some()) {
+        Some(true) => return Ok(Value::String(text.to_owned())),
+        // Only an error message needs the other backups.
+        None => return Err(format!("backup `{text}` is not read yet").into()),
+        Some(false) => {}
     }
-    if cache.sources.backups.is_err() {
+
+    if observations.backup_list().is_err() {
         return Err(explain_missing_backup(cache));
     }
 
@@ -422,7 +430,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::ModelMember;
     use crate::cluster::observed::{LastKnownState, Observed};
-    use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
+    use crate::engine::plan::scope::ValueSources;
 
     /// Without an inventory, hosts are named by address, but `health` shows member names.
     #[test]
@@ -439,7 +447,7 @@ mod tests {
         let sources = ValueSources {
             config: &config,
             observed: &Observed::default(),
-            backups: Ok(&NO_BACKUPS),
+            observations: &Observations::default(),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0),
             dead: &[],
             given: &BTreeMap::new(),

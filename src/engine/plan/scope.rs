@@ -20,14 +20,15 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::make_entity;
 use crate::engine::runbook::types::ParameterType;
-use crate::op::CallError;
+use crate::op::Observations;
 
 /// The inputs of expressions that stay the same for the whole plan.
 #[derive(Clone, Copy)]
 pub struct ValueSources<'a> {
     pub config: &'a ClusterConfig,
     pub observed: &'a Observed,
-    pub backups: Result<&'a BackupList, &'a CallError>,
+    /// For the backup store, which is read only as far as the runbook needs it.
+    pub observations: &'a Observations,
     pub run: &'a RunId,
     pub dead: &'a [String],
     /// The parameters that the operator has set.
@@ -36,13 +37,13 @@ pub struct ValueSources<'a> {
     pub remembered: &'a LastKnownState,
 }
 
-/// Stands in for a backup store that is unreadable or not needed.
-pub(super) static NO_BACKUPS: BackupList = BackupList { backups: Vec::new(), broken: Vec::new() };
+/// Stands in for a backup store that is unreadable.
+static NO_BACKUPS: BackupList = BackupList { backups: Vec::new(), broken: Vec::new() };
 
 impl ValueSources<'_> {
     /// Empty if it cannot be read.
     pub fn backup_list(&self) -> &BackupList {
-        self.backups.unwrap_or(&NO_BACKUPS)
+        self.observations.backup_list().unwrap_or(&NO_BACKUPS)
     }
 }
 
@@ -128,12 +129,21 @@ impl<'a> ExpressionCache<'a> {
     }
 
     /// The built-in variable `name`, as far as this expression reads it.
-    pub fn root(&self, name: &str, reader: &Expr) -> Option<EngineValue> {
-        // A store may have years of backups, and few runbooks list them.
-        if name == "backups" && !reads_all_backups(reader) {
-            return get_or_compute(&self.roots, "backups.newest", || Some(self.newest_backups_value().into()));
+    ///
+    /// # Errors
+    /// Fails if a query is missing. An empty value in its place could become the argument of another query.
+    pub fn root(&self, name: &str, reader: &Expr) -> Result<Option<EngineValue>, String> {
+        if name == "backups" {
+            if self.sources.observations.try_backup_list().is_none() {
+                return Err("the backups are not listed yet".to_owned());
+            }
+
+            // A store may have years of backups, and few runbooks list them.
+            if !reads_all_backups(reader) {
+                return Ok(get_or_compute(&self.roots, "backups.newest", || Some(self.newest_backups_value().into())));
+            }
         }
-        get_or_compute(&self.roots, name, || self.root_value(name).map(EngineValue::from))
+        Ok(get_or_compute(&self.roots, name, || self.root_value(name).map(EngineValue::from)))
     }
 
     pub fn host(&self, host: &Host) -> EngineValue {
@@ -420,7 +430,7 @@ impl ExpressionCache<'_> {
                 Err(_) => value.clone(),
             },
             (ParameterType::Backup, Value::String(name)) => {
-                let found = self.sources.backup_list().find(name);
+                let found = self.sources.observations.look_up_backup(name);
                 found.map_or_else(|| value.clone(), |stored| self.backup_value(stored))
             }
             _ => value.clone(),
@@ -450,7 +460,6 @@ impl ExpressionCache<'_> {
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,
-            "fell": self.sources.backup_list().key_loss_warning(stored).unwrap_or_default(),
             "suspect": manifest.describe_suspicion().unwrap_or_default(),
             "lacks": manifest.describe_shortcomings().unwrap_or_default(),
             "dead_quorum": self.has_dead_quorum(&manifest.content.members),

@@ -46,7 +46,9 @@ impl Builder<'_> {
         let cause = cause.map_or_default(|cause| format!(": {}", cause.message));
 
         match fact {
-            SourcedFact::Backups => self.backups.err().map(|error| format!("the backup store is unreadable: {error}")),
+            SourcedFact::Backups => {
+                self.observations.backup_list().err().map(|error| format!("the backup store is unreadable: {error}"))
+            }
             SourcedFact::Members if !self.observed.member_list_known => Some(format!("no member returned it{cause}")),
             SourcedFact::Alarms | SourcedFact::DatabaseSize if !self.has_member_status() => {
                 Some(format!("no member reported its status{cause}"))
@@ -106,7 +108,7 @@ impl Builder<'_> {
             // The search for a key also ends with an error if the key belongs to another CA.
             Query::Host { op: HostOp::FindCa(_) | HostOp::FindLocalCa(_), .. } => true,
             Query::Host { .. } => matches!(error.fault, Fault::Unsupported | Fault::Missing | Fault::Masked),
-            // Every plan lists the backups. A recovery learns from them how far the cluster had come.
+            // A recovery learns from the backups how far the cluster had come. Other plans can do without them.
             Query::BackupStore(BackupStoreOp::List) => !self.is_recovery,
             _ => error.is_unreachable() || error.fault == Fault::Unsupported,
         }

@@ -134,7 +134,6 @@ impl Builder<'_> {
         outcome: Option<HookOutcome>,
     ) -> Result<Expansion, Vec<Refusal>> {
         let mut builder = Builder {
-            backups: self.backups,
             model: self.model_at(attachment.position()),
             include_stack: vec![self.request.name.to_owned(), name.to_owned()],
             is_hook: true,

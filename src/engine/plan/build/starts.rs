@@ -112,6 +112,7 @@ impl<'a> Builder<'a> {
 
     /// Returns `None` if a query is missing.
     fn assess_starts(&self, starts: &Starts) -> Option<StartRisk> {
+        let backups = self.observations.try_backup_list()?;
         let mut known = self.observed.merge_with_last_known(self.request.remembered);
         let among = self.list_hosts_with_own_data(&known);
 
@@ -125,7 +126,7 @@ impl<'a> Builder<'a> {
             among: &among,
             dead: self.request.dead,
             // An unreadable backup store must not prevent a start.
-            history: history(&self.context(None, ""), &known, self.backups.ok(), self.observed.is_serving()),
+            history: history(&self.context(None, ""), &known, backups.ok(), self.observed.is_serving()),
         };
         self.observations.try_evaluate(|observations| request.assess(self.observed, observations))
     }

@@ -1,4 +1,4 @@
-use super::{ExpressionCache, NO_BACKUPS, ValueSources};
+use super::{ExpressionCache, ValueSources};
 use crate::backup_list::BackupList;
 use crate::backup_list::samples::sample;
 use crate::base::expr::Expr;
@@ -7,6 +7,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::scope::ROOTS;
 use crate::engine::runbook::scope::tests::find_type_mismatches;
+use crate::op::{BackupStoreOp, BackupStoreResponse, Observation, Observations, Query};
 
 #[test]
 fn member_hosts_exclude_spares_when_no_member_responds() {
@@ -23,7 +24,7 @@ fn member_hosts_exclude_spares_when_no_member_responds() {
         let sources = ValueSources {
             config,
             observed: &Observed::default(),
-            backups: Ok(&NO_BACKUPS),
+            observations: &Observations::default(),
             run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
             given: &std::collections::BTreeMap::new(),
@@ -61,7 +62,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let sources = ValueSources {
         config: &config,
         observed: &observed,
-        backups: Ok(&NO_BACKUPS),
+        observations: &Observations::default(),
         run: &run,
         dead: &[],
         given: &std::collections::BTreeMap::new(),
@@ -75,13 +76,35 @@ fn every_value_has_the_fields_and_types_of_the_table() {
 }
 
 #[test]
+fn the_backups_have_no_value_until_they_are_listed() {
+    let observations = Observations::default();
+    let sources = ValueSources {
+        config: &crate::cluster::inventory::ClusterEntry::empty("c").config,
+        observed: &Observed::default(),
+        observations: &observations,
+        run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+        dead: &[],
+        given: &std::collections::BTreeMap::new(),
+        remembered: &LastKnownState::default(),
+    };
+    let cache = ExpressionCache::new(sources, Model::default());
+    let expression = Expr::parse("backups.newest or cluster.name").unwrap();
+
+    assert!(cache.root("cluster", &expression).is_ok());
+    assert_eq!(observations.take_missing(), []);
+    assert!(cache.root("backups", &expression).is_err());
+    assert_eq!(observations.take_missing(), [Query::BackupStore(BackupStoreOp::List)]);
+}
+
+#[test]
 fn all_backups_are_listed_only_for_an_expression_that_can_read_them() {
     let config = crate::cluster::inventory::ClusterEntry::empty("c").config;
     let store = BackupList { backups: vec![sample("b", jiff::Timestamp::UNIX_EPOCH)], broken: Vec::new() };
+    let listed = Observation::BackupStore(BackupStoreResponse::BackupList(store));
     let sources = ValueSources {
         config: &config,
         observed: &Observed::default(),
-        backups: Ok(&store),
+        observations: &Observations::from_iter([(Query::BackupStore(BackupStoreOp::List), listed)]),
         run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
         dead: &[],
         given: &std::collections::BTreeMap::new(),
@@ -98,7 +121,7 @@ fn all_backups_are_listed_only_for_an_expression_that_can_read_them() {
         ("backups.newest.name", false),
     ] {
         let expression = Expr::parse(text).unwrap();
-        let backups = cache.root("backups", &expression).unwrap();
+        let backups = cache.root("backups", &expression).unwrap().unwrap();
         assert_eq!(backups.value().get("all").is_some(), is_listed, "{text}");
         assert_eq!(expression.eval_with(&[("backups", backups)]).unwrap(), "b", "{text}");
     }

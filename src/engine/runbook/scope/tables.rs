@@ -193,11 +193,6 @@ pub static BACKUP: &[Field] = &[
     field("alarms", TEXTS, "The alarms stored in the backup."),
     field("auth", Type::Bool, "Whether authentication was enabled."),
     field("v2_data", Type::Bool, "Whether the source member had v2 data."),
-    field(
-        "fell",
-        Type::Text,
-        "A warning if the key count fell by more than 20% since the previous backup. Otherwise empty.",
-    ),
     field("suspect", Type::Text, "A warning if the backup may come from a corrupt member. Otherwise empty."),
     field(
         "lacks",

@@ -125,7 +125,7 @@ impl Condition for BackupIs {
         let name = self.is.known_text();
         let backup = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
         // For the hint and the lineage.
-        let backup_store = if self.verified || self.known.is_some() { observations.backup_list().ok() } else { None };
+        let backup_store = if self.restorable || self.known.is_some() { observations.backup_list().ok() } else { None };
 
         let Some(backup) = backup? else {
             let saw = format!("there is no backup {name}");

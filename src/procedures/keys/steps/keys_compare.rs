@@ -73,7 +73,7 @@ impl KeysCompare {
 
     /// A snapshot file has no manifest, so it needs no readable backup store and is never suspect.
     fn find_suspicion(&self, observations: &Observations) -> Option<String> {
-        observations.backup_list().ok()?.find(&self.backup)?.manifest.describe_suspicion()
+        observations.look_up_backup(&self.backup)?.manifest.describe_suspicion()
     }
 
     fn nothing_selected(&self) -> String {
