@@ -90,12 +90,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
             if page.kind == PageKind::Leaf {
                 return find_in_leaf(&page, key);
             }
-            for (number, branch) in page.branches().enumerate() {
-                let branch = branch?;
-                if number == 0 || branch.key <= key {
-                    id = branch.child;
-                }
-            }
+            id = page.find_child(key)?;
         }
         Err(Damage::page(id, "the tree is deeper than any"))
     }

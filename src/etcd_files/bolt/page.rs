@@ -149,11 +149,29 @@ impl<'b> Page<'b> {
 
     pub(super) fn branches(&self) -> impl Iterator<Item = Result<BranchElement<'b>, Damage>> + use<'b, '_> {
         let mut previous_end = HEADER_SIZE + self.count * ELEMENT_SIZE;
-        (0..self.count).map(move |number| {
-            let header = &self.bytes[HEADER_SIZE + number * ELEMENT_SIZE..];
-            let key = self.read_element(number, u32_at(header, 0), u32_at(header, 4) as usize, &mut previous_end)?;
-            Ok(BranchElement { key, child: u64_at(header, 8) })
-        })
+        (0..self.count).map(move |number| self.read_branch(number, &mut previous_end))
+    }
+
+    /// The child of a branch page that would contain `key`.
+    pub(super) fn find_child(&self, key: &[u8]) -> Result<u64, Damage> {
+        let read = |number: usize| self.read_branch(number, &mut (HEADER_SIZE + self.count * ELEMENT_SIZE));
+
+        let mut candidates = 0..self.count;
+        while candidates.len() > 1 {
+            let middle = candidates.start.midpoint(candidates.end);
+            if read(middle)?.key <= key {
+                candidates.start = middle;
+            } else {
+                candidates.end = middle;
+            }
+        }
+        Ok(read(candidates.start)?.child)
+    }
+
+    fn read_branch(&self, number: usize, previous_end: &mut usize) -> Result<BranchElement<'b>, Damage> {
+        let header = &self.bytes[HEADER_SIZE + number * ELEMENT_SIZE..];
+        let key = self.read_element(number, u32_at(header, 0), u32_at(header, 4) as usize, previous_end)?;
+        Ok(BranchElement { key, child: u64_at(header, 8) })
     }
 
     pub(super) fn leaves(&self) -> impl Iterator<Item = Result<LeafElement<'b>, Damage>> + use<'b, '_> {

@@ -274,6 +274,12 @@ mod tests {
                     .unwrap();
             }
             assert_eq!(next, count);
+
+            let get = |key: &[u8]| database.get(&buckets[1], key).unwrap();
+            for number in 0..=count {
+                assert_eq!(get(&number.to_be_bytes()).is_some(), number < count, "{number} of {count}");
+            }
+            assert_eq!(get(&[0]), None);
         }
     }
 }
