@@ -31,7 +31,11 @@ def reset_backups(playground: Playground) -> dict[str, str]:
     """Both sizes start with one backup and no chain."""
     if playground.store.exists():
         shutil.rmtree(playground.store)
-    return {"BACKUP": take_backup(playground), **kubernetes.PLACEHOLDERS}
+    name = take_backup(playground)
+
+    # The first `health` after a restart compares the hashes, and only the large size follows one.
+    playground.etcdops("health")
+    return {"BACKUP": name, **kubernetes.PLACEHOLDERS}
 
 
 def grow_keys(playground: Playground, old_size: int, size: int) -> dict[str, str]:
